@@ -1,8 +1,8 @@
 /**
- * The reason why a replica cannot apply its master's data, as all threads see it. Worker 0 writes it
- * (src/features/replication/replica/apply-errors.ts).
+ * The error that prevents a replica from applying its master's data, stored in shared memory for all threads. Worker 0
+ * writes it (src/features/replication/replica/apply-errors.ts).
  *
- *   Int32 length of the text, 0 without an error │ Float64 offset │ text in ASCII
+ *   Int32 message length (0 if there is no error), lock │ Float64 offset │ message in ASCII
  */
 import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
@@ -13,7 +13,7 @@ const TEXT_START = 16;
 const MAX_TEXT_BYTES = 496;
 export const APPLY_ERROR_BYTES = TEXT_START + MAX_TEXT_BYTES;
 
-/** One thread's view of the error. `text` and `set` take a lock word; the others need none. */
+/** One thread's view of the error. `text` and `set` acquire the lock word; the other members are lock-free. */
 export class ApplyError {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -29,7 +29,7 @@ export class ApplyError {
     return Atomics.load(this.i32, LENGTH) !== 0;
   }
 
-  /** One line of printable ASCII, or '' without an error. */
+  /** The error message as one line of printable ASCII, or '' if there is no error. */
   get text(): string {
     lockWord(this.i32, LOCK);
     const text = this.bytes.toString('latin1', 0, this.i32[LENGTH]);
@@ -43,8 +43,8 @@ export class ApplyError {
   }
 
   /**
-   * Stores a text that is not empty. It is cut and made printable, because it quotes the master's bytes and INFO shows
-   * it.
+   * Stores an error message, which must not be empty. The message is truncated and unprintable characters are replaced,
+   * because it quotes bytes from the master and appears in INFO.
    */
   set(text: string, offset: number): void {
     const line = text.slice(0, MAX_TEXT_BYTES).replace(/[^ -~]/g, '?');

@@ -1,4 +1,4 @@
-/** Parses a range of the replication stream into records, and follows its SELECT, MULTI and EXEC. */
+/** Parses a range of the replication stream into records, and tracks the state that SELECT, MULTI and EXEC set. */
 
 import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import { Args } from '../../resp/args.ts';
@@ -6,20 +6,26 @@ import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
 import type { StreamLog } from './stream-log.ts';
 import type { StreamMark } from './stream-marks.ts';
 
-/** Bytes that are copied out of the stream at once, unless a record is longer. */
+/** How many bytes are copied out of the stream at a time. The window is enlarged for a longer record. */
 const WINDOW_BYTES = 64 * 1024;
-/** A reply cannot be much longer. */
+/** The largest transaction that is read, because a reply cannot be much longer than this. */
 const MAX_TRANSACTION_BYTES = 2 ** 30;
 const NO_BYTES = Buffer.alloc(0);
 
-/** What `next` has found. A `control` record is SELECT, MULTI or EXEC. */
+/**
+ * The result of `next`. A `control` record is SELECT, MULTI or EXEC. `gone` means that the backlog no longer contains
+ * the bytes.
+ */
 export type Found = 'command' | 'control' | 'end' | 'gone' | 'too large';
 
 /** Reads the records of the stream from a mark up to `end`, one per call of `next`, for the change feed. */
 export class FeedRecords {
-  /** The last record. Its buffer is a private copy that is not used again. */
+  /**
+   * The arguments of the last record read. Their buffer is a private copy that is never reused, so the caller may keep
+   * it.
+   */
   readonly args = new Args(16);
-  /** The stream offset behind the last record. */
+  /** The replication offset after the last record read. */
   offset: number;
   db: number;
   inTransaction = false;
@@ -28,7 +34,7 @@ export class FeedRecords {
   private readonly end: number;
   private readonly reader = new RequestReader();
   private window: Buffer = NO_BYTES;
-  /** The index of `offset` in the window. */
+  /** The index in `window` that corresponds to `offset`. */
   private at = 0;
 
   constructor(log: StreamLog, from: StreamMark, end: number) {
@@ -36,7 +42,7 @@ export class FeedRecords {
     this.offset = from.offset;
     this.db = from.db;
     this.end = end;
-    // The server has accepted these commands already.
+    // No length limit applies, because the server has already accepted these commands.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
@@ -48,13 +54,16 @@ export class FeedRecords {
       const { window, at } = this;
       const next = at === window.length ? NEED_MORE : reader.read(window, at, window.length, args);
       if (next >= 0) return this.take(next);
-      // The stream has no other protocol error than a frame of 2 GiB.
+      // The only protocol error that can occur in the stream is a frame of 2 GiB or more.
       const stop = next === NEED_MORE ? this.copyMore() : 'too large';
       if (stop !== null) return stop;
     }
   }
 
-  /** Makes a longer window that begins with the incomplete record. */
+  /**
+   * Replaces the window with a longer one that starts at the incomplete record. Returns null on success, or the reason
+   * why reading must stop.
+   */
   private copyMore(): Found | null {
     const copied = this.window.length - this.at;
     const needed = copied === 0 ? 1 : Math.max(this.reader.needBytes, copied + 1);

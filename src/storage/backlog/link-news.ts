@@ -1,10 +1,11 @@
 /**
- * What has happened to a replica's link, for threads that wait for it. Worker 0 writes it. Readers take no lock,
- * because a thread of the program around an embedded server can be terminated at any moment.
+ * Publishes the events and progress of a replica's link to its master, for threads that wait for them. Worker 0 is the
+ * only writer. Readers use a seqlock instead of a lock, because an attached thread of an embedded server can be
+ * terminated at any time.
  *
- *   Int32 version, progress, length of the text │ Float64 offset │ LinkEvents as JSON
+ *   Int32 version, progress, length of the JSON │ Float64 offset │ LinkEvents as JSON
  *
- * Invariant: the version is odd during a change of the text. The offset belongs to the id in the text.
+ * Invariant: the version is odd while the JSON is being changed. The offset belongs to the replication id in the JSON.
  */
 import { beginChange, endChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 
@@ -14,25 +15,27 @@ const LENGTH = 2;
 const OFFSET = 2;
 const TEXT_START = 24;
 const MAX_REASON_CHARACTERS = 300;
-/** It has room for both reasons, even if JSON escapes each of their characters. */
+/** The size of the memory. It is large enough for both error messages even if JSON escapes every character. */
 export const LINK_NEWS_BYTES = 4096;
 
 export interface LinkEvents {
-  /** The replication id under which the link was last up, or ''. */
+  /** The master's replication id when the link was last up, or '' if it has never been up. */
   readonly id: string;
-  /** Counts how often the link has come up, and how often a connection has failed. */
+  /** `ups` counts how often the link has come up, and `failures` how often a connection has failed. */
   readonly ups: number;
   readonly failures: number;
-  /** Why the last connection failed, and whether it had reached the master. */
+  /**
+   * The error message of the last failed connection. `hadConnected` is true if that connection had reached the master.
+   */
   readonly failure: string;
   readonly hadConnected: boolean;
-  /** Why the replica cannot apply its master's data, or ''. */
+  /** The error that prevents the replica from applying its master's data, or ''. */
   readonly applyError: string;
 }
 
 const NO_EVENTS: LinkEvents = { id: '', ups: 0, failures: 0, failure: '', hadConnected: false, applyError: '' };
 
-/** One thread's view of the LINK_NEWS_BYTES from byte `start` of the memory on. */
+/** One thread's view of the LINK_NOTIFIER_BYTES bytes that begin at byte `start` of the shared memory. */
 export class LinkNews {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -60,13 +63,13 @@ export class LinkNews {
     this.change({ applyError: reason.slice(0, MAX_REASON_CHARACTERS) });
   }
 
-  /** Wakes those who wait, after the state of the link has changed. */
+  /** Wakes the waiting threads. Call it after the state of the link has changed. */
   recordState(): void {
     Atomics.add(this.i32, VERSION, 2);
     this.wake();
   }
 
-  /** Publishes the offset up to which the master's commands have run. */
+  /** Publishes the replication offset up to which the master's commands have been applied. */
   recordApplied(offset: number): void {
     this.f64[OFFSET] = offset;
     Atomics.add(this.i32, PROGRESS, 1);
@@ -84,7 +87,7 @@ export class LinkNews {
 
   // ---- any thread
 
-  /** During a change these are the events from before it. */
+  /** The current events. While worker 0 is changing them, it returns the last value that this thread read. */
   get events(): LinkEvents {
     const version = Atomics.load(this.i32, VERSION);
     if (version === this.knownVersion) return this.known;
@@ -94,7 +97,10 @@ export class LinkNews {
     return (this.known = json === '' ? NO_EVENTS : JSON.parse(json));
   }
 
-  /** Returns true if the stream with this id has been applied up to `offset`. During a change it returns false. */
+  /**
+   * Returns true if the replication stream with this id has been applied up to `offset`. Returns false while the events
+   * are being changed.
+   */
   hasApplied(id: string, offset: number): boolean {
     const isReached = this.events.id === id && this.f64[OFFSET] >= offset;
     return isReached && isUnchanged(this.i32, VERSION, this.knownVersion);
@@ -104,12 +110,15 @@ export class LinkNews {
     return this.f64[OFFSET];
   }
 
-  /** It changes with each event and state. Read it before you look at these, and pass it to `eventAfter`. */
+  /**
+   * A counter that changes with every event and state change. Read it before checking the events or the state, then
+   * pass it to `eventAfter`.
+   */
   get version(): number {
     return Atomics.load(this.i32, VERSION);
   }
 
-  /** Like `version`, but it also changes with the offset. */
+  /** Like `version`, but it also changes when the applied offset advances. Pass it to `progressAfter`. */
   get progress(): number {
     return Atomics.load(this.i32, PROGRESS);
   }
@@ -122,7 +131,10 @@ export class LinkNews {
     await Atomics.waitAsync(this.i32, PROGRESS, progress).value;
   }
 
-  /** Ends the waits of all threads. They have no timeout, because V8 would keep a task for each one until it is due. */
+  /**
+   * Wakes all waiting threads. The waits have no timeout, because V8 would keep a pending task for each timeout until
+   * it expires.
+   */
   wake(): void {
     Atomics.add(this.i32, PROGRESS, 1);
     Atomics.notify(this.i32, PROGRESS);

@@ -1,15 +1,15 @@
 /**
- * The connection of a replica to its master, as all threads see it. Worker 0 writes it.
+ * The state of a replica's connection to its master, stored in shared memory for all threads. Worker 0 writes it.
  *
- * Invariant: any thread ends a connection by `reset`. Only `begin` leaves the state `none`, so the old connection
- * cannot undo that.
+ * Invariant: any thread can end the link by calling `reset`, which sets the state `none`. Only `begin` leaves that
+ * state, so the old connection cannot undo the reset.
  */
 import { LinkNews } from './link-news.ts';
 import { LINK, LINK_STATE_BYTES } from './replication-memory.ts';
 
-/** The Int32 word behind the state. */
+/** The index of the Int32 word after the state word. */
 const DATA_DROPPED = 1;
-/** Float64 words behind the state. */
+/** Indexes of the Float64 words that follow. */
 const DOWN_MS = 1;
 const INPUT_MS = 2;
 const READ_OFFSET = 3;
@@ -18,12 +18,17 @@ const SYNC_READ = 5;
 const REDIS_VERSION = 6;
 
 export interface LinkStats {
-  /** When the link was lost (0 if it was never up), and when the master last sent something, in monotonic ms. */
+  /**
+   * `downMs` is when the link was lost (0 if it was never up), and `inputMs` when the master last sent data, both in
+   * monotonic ms.
+   */
   downMs: number;
   inputMs: number;
-  /** The offset behind the last received byte. */
+  /** The replication offset after the last byte received. */
   readOffset: number;
-  /** The size of the snapshot (0 if the master does not know it), and the bytes read so far. */
+  /**
+   * The size of the snapshot being received (0 if the master did not announce it), and the number of bytes read so far.
+   */
   syncTotal: number;
   syncRead: number;
 }
@@ -45,12 +50,12 @@ export class LinkState {
     return Atomics.load(this.i32, 0);
   }
 
-  /** Ends the link, because the server has another master or none. */
+  /** Sets the state to `none`, because the server now has a different master or no master. */
   reset(): void {
     Atomics.store(this.i32, 0, LINK.none);
   }
 
-  /** Leaves the state `none`, once worker 0 knows of the new master. */
+  /** Changes the state from `none` to `down`. Called when worker 0 has been notified of the new master. */
   begin(): void {
     Atomics.store(this.i32, 0, LINK.down);
   }
@@ -61,7 +66,7 @@ export class LinkState {
     return state !== LINK.none && Atomics.compareExchange(this.i32, 0, state, next) === state;
   }
 
-  /** True if a full sync has dropped the old data, and has not brought the new data. */
+  /** True if a full sync has discarded the old data and has not yet loaded the new data. */
   get isDataDropped(): boolean {
     return Atomics.load(this.i32, DATA_DROPPED) !== 0;
   }
@@ -70,7 +75,10 @@ export class LinkState {
     Atomics.store(this.i32, DATA_DROPPED, Number(isDropped));
   }
 
-  /** The major version of the Redis from which the stream stems, or 0. Set it before the link is connected. */
+  /**
+   * The major version of the Redis server where the replication stream originates, or 0. Set it before the state
+   * becomes `connected`.
+   */
   get redisVersion(): number {
     return this.f64[REDIS_VERSION];
   }

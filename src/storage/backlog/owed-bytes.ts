@@ -1,12 +1,15 @@
-/** What the stream asks about the master's command when that has run. */
+/** The state of the master's client, which StreamLog reads after the master's command has run. */
 export interface OwingClient {
-  /** The master's database after the command. */
+  /** The database that the master's connection has selected after the command. */
   readonly db: number;
-  /** True if the command was not applied, so the offset must stay before it. */
+  /** True if the command was not applied, so the replication offset must not advance past it. */
   readonly hasFailed: boolean;
 }
 
-/** The master's command that a replica is running. Its change and its bytes in the stream become visible together. */
+/**
+ * The bytes of the master's command that a replica is currently executing. They are appended to the replica's own
+ * stream so that they become visible together with the command's changes.
+ */
 export class OwedBytes {
   /** The buffer with the command's bytes, or null if there is no command. */
   buf: Buffer | null = null;

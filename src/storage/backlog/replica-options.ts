@@ -1,25 +1,28 @@
-/** What a replica tells about itself with REPLCONF, before it asks for the data. */
+/** The options that a replica announces with REPLCONF before it sends PSYNC. */
 import type { PeerDialectName } from '../keyspace/rdb/dialects.ts';
 export interface ReplicaOptions {
-  /** Where it listens. An `ip` of '' means the address of its connection. */
+  /** The address on which the replica listens. An `ip` of '' means the peer address of its connection. */
   ip: string;
   port: number;
-  /** True if it can take a snapshot of unknown length (`capa eof`). */
+  /** True if the replica accepts a snapshot of unknown length that ends with an EOF marker (`capa eof`). */
   takesMarkedEnd: boolean;
-  /** True if it understands the id in +CONTINUE (`capa psync2`). */
+  /** True if the replica understands the replication id in +CONTINUE (`capa psync2`). */
   takesNewId: boolean;
   /**
-   * True if it is a Skein, which reads every dialect and the wrapped records (`capa skein`). Other replicas are called
-   * foreign.
+   * True if the replica is a Skein server (`capa skein`), which can read every dialect and the wrapped records. Other
+   * replicas are called *foreign*.
    */
   isSkein: boolean;
-  /** True if it understands the stream's dialect behind +FULLRESYNC and +CONTINUE (`capa dialect`). */
+  /** True if the replica understands the dialect field appended to +FULLRESYNC and +CONTINUE (`capa dialect`). */
   takesDialect: boolean;
-  /** True if it also understands the version of Redis behind that (`capa origin`). */
+  /** True if the replica also understands the Redis version field after the dialect (`capa origin`). */
   takesOrigin: boolean;
-  /** What a foreign replica has shown of its dialect. Redis before 8.0 shows nothing. */
+  /**
+   * The dialect inferred from a foreign replica's handshake, or null. Redis before 8.0 sends nothing that identifies
+   * it.
+   */
   dialect: PeerDialectName | null;
-  /** True if it wants the snapshot, but no stream: a backup (`rdb-only`). */
+  /** True if the replica wants only the snapshot and no replication stream, as for a backup (`rdb-only`). */
   isRdbOnly: boolean;
   /** What the snapshot contains (`rdb-filter-only`). */
   content: 'all' | 'functions' | 'nothing';
@@ -41,12 +44,15 @@ export function defaultReplicaOptions(): ReplicaOptions {
   };
 }
 
-/** Returns true for a replica that follows the stream and is not a Skein. */
+/** Returns true for a replica that consumes the replication stream and is not a Skein server. */
 export function isForeignReplica({ isSkein, isRdbOnly }: ReplicaOptions): boolean {
   return !isSkein && !isRdbOnly;
 }
 
-/** Where a replica wants to continue (PSYNC): it has the history `id` up to `position`. */
+/**
+ * The arguments of PSYNC: the replica has the history with replication id `id` up to offset `position`, and wants to
+ * continue from there.
+ */
 export interface SyncRequest {
   readonly id: string;
   readonly position: number;

@@ -1,10 +1,10 @@
 /**
- * The replicas that are connected, for all threads: INFO, ROLE and WAIT read the table, the worker of each replica
- * writes its entry.
+ * The table of connected replicas, in shared memory. INFO, ROLE and WAIT read it, and the worker that serves a replica
+ * writes that replica's entry.
  *
- * Invariant 1: an entry belongs to one worker from `claim` to `release`. Only the first cursor of a full
- *              synchronization is set by the acceptor.
- * Invariant 2: entries are claimed and released, and cursors move, under the lock of the stream (stream-log.ts).
+ * Invariant 1: an entry belongs to one worker from `claim` to `release`. The only exception is the initial cursor of a
+ * full synchronization, which the acceptor sets.
+ * Invariant 2: entries are claimed and released, and cursors are moved, only under the stream's lock (stream-log.ts).
  */
 
 import { bufferOf } from '../../../native-free-shm/shared-bytes.ts';
@@ -32,29 +32,29 @@ const ACKED_MS = 5;
 const SYNCED = 6;
 
 /**
- * An index in the table and its owner. The index alone is not enough for other threads: it may belong to another
- * replica by now.
+ * Identifies a replica by its table index and client id. The index alone is not enough for other threads, because the
+ * entry may since have been reused for another replica.
  */
 export interface ReplicaRef {
   readonly index: number;
-  /** The id of its connection. */
+  /** The client id of the replica's connection. */
   readonly client: number;
 }
 
 export interface ReplicaStats extends ReplicaRef {
-  /** Where it listens. */
+  /** The address on which the replica listens. */
   ip: string;
   port: number;
   state: string;
   isOnline: boolean;
-  /** True if it cannot apply the stream, and only repeats its last good offset. */
+  /** True if the replica cannot apply the stream, and only repeats its last good offset in its ACKs. */
   hasStopped: boolean;
-  /** The offset that it has acknowledged last (-1 if none yet), and when (monotonic ms). */
+  /** The last offset that the replica acknowledged (-1 if none yet), and the time of its last ACK in monotonic ms. */
   acked: number;
   ackedMs: number;
 }
 
-/** One thread's view of the table of replicas. `index` always refers to this table. */
+/** One thread's view of the table of replicas. Every `index` parameter is an index into this table. */
 export class ReplicaTable {
   private readonly words: StreamWords;
   private readonly bytes: Buffer;
@@ -104,7 +104,7 @@ export class ReplicaTable {
     this.setState(index, REPLICA_STATE.free);
   }
 
-  /** Returns true if the replica is not a Skein. */
+  /** Returns true if the replica is not a Skein server. */
   isForeign(index: number): boolean {
     return this.words.i32[this.wordAt(index) + FOREIGN] === 1;
   }
@@ -118,8 +118,8 @@ export class ReplicaTable {
   }
 
   /**
-   * Returns the position of the next byte that the replica gets. Everything from there on is kept. Returns Infinity if
-   * it has none yet.
+   * Returns the offset of the next byte to send to the replica, or Infinity if it has no position yet. The stream is
+   * retained from that offset on.
    */
   cursor(index: number): number {
     return this.words.f64[this.doubleAt(index) + CURSOR];
@@ -135,8 +135,8 @@ export class ReplicaTable {
   }
 
   /**
-   * Records an acknowledgement. `synced` is the offset up to which the replica's append-only file is synced, or -1 if
-   * it did not tell. Returns the lowest offset that is confirmed for the first time, or Infinity if there is none.
+   * Records a REPLCONF ACK. `synced` is the offset up to which the replica's AOF is synced, or -1 if the replica did
+   * not report it. Returns the lowest newly acknowledged offset, or Infinity if the ACK advanced nothing.
    */
   acknowledge(index: number, offset: number, synced: number, nowMs: number): number {
     const first = this.doubleAt(index);
@@ -144,7 +144,7 @@ export class ReplicaTable {
     return Math.min(this.raise(first + ACKED, offset), this.raise(first + SYNCED, synced));
   }
 
-  /** Notes whether the replica has stopped at a write that it cannot apply. Returns true if that is a change. */
+  /** Records whether the replica has stopped at a write that it cannot apply. Returns true if the value changed. */
   setStopped(index: number, hasStopped: boolean): boolean {
     const value = Number(hasStopped);
     return Atomics.exchange(this.words.i32, this.wordAt(index) + STOPPED, value) !== value;
@@ -181,7 +181,10 @@ export class ReplicaTable {
     return found;
   }
 
-  /** Counts the replicas that have acknowledged `offset`; with `isSynced`, those that also have it on their disk. */
+  /**
+   * Counts the online replicas that have acknowledged `offset`. With `isSynced`, counts those that have synced it to
+   * their AOF.
+   */
   countAcked(offset: number, isSynced = false): number {
     const word = isSynced ? SYNCED : ACKED;
     let count = 0;
@@ -192,8 +195,8 @@ export class ReplicaTable {
   }
 
   /**
-   * Counts the replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole
-   * seconds as in Redis.
+   * Counts the replicas that are online, are applying the stream, and have sent an ACK within `maxLagSeconds`. As in
+   * Redis, the lag is rounded down to whole seconds.
    */
   countGood(maxLagSeconds: number, nowMs: number): number {
     return this.all().filter(

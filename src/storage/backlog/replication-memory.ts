@@ -1,14 +1,13 @@
 /**
- * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas
- * themselves.
+ * The shared memory of replication: the replication stream, its replication ids, and the table of replicas.
  *
- *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table of the chain
+ *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ block table
  *   pool       the blocks of the chain (native-free-shm/memory/block-chain.ts)
  *
  * A position is a *replication offset*: the number of bytes in the stream before it.
  *
- * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held
- *              only to copy bytes.
+ * Invariant 1: everything except the replica table is read and changed under the lock. The lock is acquired after any
+ * latches, and is held only to copy bytes.
  */
 import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
@@ -19,7 +18,10 @@ import { createMarksMemory } from './stream-marks.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 const SEGMENT_BYTES = 2 ** 30;
-/** The capacity for all bytes that replicas may still need, and the changes of one operation. */
+/**
+ * The maximum size of the chain. It must hold all bytes that replicas may still need, plus the records of one
+ * operation.
+ */
 const MAX_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
 
 export const ID_DIGITS = 40;
@@ -29,10 +31,10 @@ export const REPLICA_WORDS = 80;
 /** The states of a replica's connection to its master. */
 export const LINK = { none: 0, connecting: 1, syncing: 2, connected: 3, down: 4, handshake: 5 } as const;
 
-/** How far the command FAILOVER has come (src/features/replication/master/failover.ts). */
+/** The phases of the FAILOVER command (src/features/replication/master/failover.ts). */
 export const FAILOVER = { none: 0, waiting: 1, handingOver: 2 } as const;
 
-/** The memory of the link has its state, and then its news. */
+/** The size of LinkState at the start of the `link` memory. The LinkNotifier follows it. */
 export const LINK_STATE_BYTES = 64;
 const FIRST_DOUBLE = 4;
 const IDS_BYTE = 128;
@@ -56,7 +58,8 @@ export interface ReplicationMemory {
 }
 
 /**
- * Creates the memory with the history `id`. The stream takes at most `maxBytes` from `pool`, or from a pool of its own.
+ * Creates the replication memory with the replication id `id`. The stream allocates at most `maxBytes` from `pool`, or
+ * from a private pool if none is given.
  */
 export function createReplicationMemory(
   workers: number,
@@ -94,51 +97,54 @@ export class StreamWords implements ChainWords {
   readonly lock = 0;
   /** The database of the last record, or -1 if the next one begins with SELECT. */
   readonly db = 1;
-  /** It is 1 if changes are recorded. */
+  /** 1 if changes are recorded in the stream. */
   readonly isOpen = 4;
-  /** It is 1 if this server is a replica, and its stream is that of its master. */
+  /** 1 if this server is a replica, so its stream is a copy of its master's. */
   readonly follows = 5;
-  /** Counts how often the chain was emptied. */
+  /** Incremented each time the chain is emptied. */
   readonly era = 7;
-  /** One of FAILOVER. It lies behind the doubles. */
+  /** One of FAILOVER. This word is located after the first group of Float64 words. */
   readonly failover = 24;
-  /** No worker from this number on has ever had a replica. */
+  /** One more than the highest number of a worker that has ever served a replica. */
   readonly feedersEnd = 25;
   /** The index of the stream's dialect in PEER_DIALECT_NAMES. */
   readonly dialect = 26;
-  /** It is 1 if the history had another dialect under its second id. */
+  /** 1 if the dialect changed together with the id, so the history under the second id uses a different dialect. */
   readonly hasNewDialect = 27;
-  /** The wrapped records that have not been counted as lost for a foreign replica yet. */
+  /** The number of wrapped records (readable only by Skein replicas) not yet reported as lost for foreign replicas. */
   readonly wrapped = 28;
-  /** It is 1 while other nodes decide about the data. */
+  /** 1 while this server has no stream because other nodes control the data (StreamLog.isStandby). */
   readonly isStandby = 29;
   readonly feeders = FEEDERS_BYTE / 4;
   readonly replicas = REPLICAS_BYTE / 4;
   readonly blockTable = TABLE_BYTE / 4;
   // Float64
-  /** The position behind the last byte. */
+  /** The position after the last byte. */
   readonly head = FIRST_DOUBLE;
-  /** Where the kept history begins. */
+  /** The position at which the current history began to be recorded. */
   readonly start = FIRST_DOUBLE + 1;
   readonly floorBlock = FIRST_DOUBLE + 2;
   readonly topBlock = FIRST_DOUBLE + 3;
-  /** Replicas that know the second id may continue up to this offset. It is -1 if there is none. */
+  /**
+   * The offset up to which a replica with the second (previous) replication id may continue, or -1 if there is no
+   * second id.
+   */
   readonly secondOffset = FIRST_DOUBLE + 4;
   /** The greatest offset whose acknowledgement a client waits for. */
   readonly awaited = FIRST_DOUBLE + 5;
-  /** The position behind the last change; PING and GETACK may follow it. */
+  /** The position after the last data change. Only PING and GETACK can follow it. */
   readonly changed = MASTER_DOUBLE;
-  /** The position behind the last GETACK. */
+  /** The position after the last GETACK. */
   readonly asked = MASTER_DOUBLE + 1;
-  /** Bytes before the head that are kept for replicas that come back. */
+  /** How many bytes before the head are retained for replicas that reconnect (repl-backlog-size). */
   readonly backlogBytes = MASTER_DOUBLE + 2;
   /** The lowest cursor of all replicas, or Infinity if there is none. */
   readonly slowest = MASTER_DOUBLE + 3;
-  /** The monotonic ms until which a shutdown waits for replicas, or 0 if none waits. */
+  /** The deadline, in monotonic ms, of a shutdown that is waiting for replicas, or 0 if there is none. */
   readonly shutdownMs = MASTER_DOUBLE + 4;
   /** The lowest position that a slot migration still reads, or Infinity if there is none. */
   readonly exported = MASTER_DOUBLE + 5;
-  /** Both ids, in latin1. */
+  /** The current and the second replication id, as latin1. */
   readonly ids: Buffer;
 
   constructor({ control }: ReplicationMemory) {

@@ -1,14 +1,14 @@
 /**
- * The replication stream: one log of the changes in all shards, as commands of a client. Each operation appends its
- * records before it releases its latches, so the order of the stream is that of the changes.
+ * The replication stream: a single log of the changes in all shards, as RESP commands. Each operation appends its
+ * records before it releases its latches, so the stream is in the same order as the changes.
  *
  *      start                cursor of the slowest replica          head
  *   ─────┬──────────────────────────┬───────────────────────────────┬──────
- *        │ repl-backlog-size: for replicas that come back           │
+ *        │ repl-backlog-size: for replicas that reconnect           │
  *
- * Invariant 1: an appender never waits for a reader. A reader that is too far behind finds that its bytes are gone
- *              (`read` returns -1).
- * Invariant 2: the bytes of an operation are complete when the head passes them.
+ * Invariant 1: an appender never waits for a reader. A reader that lags too far finds that its bytes have been
+ * discarded (`read` returns -1).
+ * Invariant 2: the head advances past the bytes of an operation only when they are complete.
  */
 
 import { ChainAppender, ChainReader, resetChain } from '../../../native-free-shm/memory/block-chain.ts';
@@ -23,7 +23,10 @@ import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './repl
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
 import type { StreamPosition } from './stream-position.ts';
 
-/** Beyond this share of the memory, slow replicas lose the bytes that they still need. */
+/**
+ * The fraction of the stream's capacity that may be retained. Beyond it, bytes are discarded even if slow replicas
+ * still need them.
+ */
 const KEPT_SHARE = 0.5;
 const NO_DATABASE = -1;
 const PING = frameOf(['ping']);
@@ -39,8 +42,8 @@ function selectFrame(db: number): Buffer {
 }
 
 /**
- * One thread's access to the replication stream: it appends, reads, and keeps the history ids and the replicas'
- * cursors.
+ * One thread's access to the replication stream: appends and reads records, and maintains the replication ids and the
+ * replicas' cursors.
  */
 export class StreamLog extends ChainAppender {
   readonly replicas: ReplicaTable;
@@ -51,7 +54,7 @@ export class StreamLog extends ChainAppender {
   private readonly wakeWorker: (worker: number) => void;
   private readonly exports = new Map<object, number>();
   private hasAppended = false;
-  /** The era of the chain that this thread's append position belongs to. */
+  /** The chain's `era` for which this thread's cached append position is valid. */
   private era = 0;
   /** The setting repl-lag-limit. With 0, writes never wait. */
   lagLimitBytes = 0;
@@ -81,15 +84,15 @@ export class StreamLog extends ChainAppender {
     this.words.f64[this.words.backlogBytes] = bytes;
   }
 
-  /** Returns the position from which the backlog, the change feed, the replicas and slot migrations need the bytes. */
+  /** Returns the lowest position that the backlog, the change feed, a replica or a slot migration still needs. */
   private neededFrom(): number {
     const { f64, head, slowest, exported } = this.words;
     return Math.min(f64[head] - Math.max(this.backlogBytes, this.marks.feedBytes), f64[slowest], f64[exported]);
   }
 
   /**
-   * Returns the first position to keep. An operation that is larger than the memory overwrites its own beginning: it
-   * succeeds, and all replicas need a snapshot.
+   * Returns the first position to retain. An operation that is larger than the available memory overwrites its own
+   * beginning: it succeeds, but all replicas then need a full resync.
    */
   protected override keptFrom(): number {
     const maxBytes = Math.min(this.memory.blocks * this.memory.blockBytes * KEPT_SHARE, this.pool.shareBytes);
@@ -98,7 +101,10 @@ export class StreamLog extends ChainAppender {
 
   // ---- appending
 
-  /** Takes the lock. Calls of `select` and `put` follow, then `commit`. */
+  /**
+   * Acquires the stream's lock and starts an operation. The caller then calls `select` and `put`, and finally `commit`,
+   * which releases the lock.
+   */
   begin(): void {
     const { i32, f64, lock, head } = this.words;
     lockWord(i32, lock);
@@ -147,14 +153,17 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * True if this server is a master and records its changes. Without a latch, the answer holds only between `begin` and
-   * `commit`.
+   * True if this server is a master and records its changes. Unless the caller holds a latch, the value is stable only
+   * between `begin` and `commit`.
    */
   get isRecording(): boolean {
     return this.isOpen && !this.follows;
   }
 
-  /** Appends a command that changes nothing. Returns the position before it. */
+  /**
+   * Appends a command that changes no data (PING or GETACK), if the server is recording. Returns the position before
+   * the command.
+   */
   private appendSignal(frame: Buffer): number {
     const { i32, f64, lock, head, asked } = this.words;
     this.begin();
@@ -171,20 +180,20 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * True during a failover or a shutdown. The head must stand still then, so that a replica can have all of the stream.
+   * True during a failover or a shutdown. The head must not advance then, so that a replica can catch up completely.
    */
   get isEnding(): boolean {
     return this.failover !== FAILOVER.none || this.shutdownMs !== 0;
   }
 
-  /** Appends a PING, because replicas take a silent master for dead. */
+  /** Appends a PING, because replicas time out a master that sends nothing. */
   ping(): void {
     if (!this.isEnding && this.replicas.all().length > 0) this.appendSignal(PING);
   }
 
   /**
-   * True if a replica is so far behind that writes wait (repl-lag-limit). It reads without the lock; a stale answer is
-   * corrected by the next one.
+   * True if writes must wait because a replica lags by more than repl-lag-limit. It reads without the lock; a stale
+   * result is corrected by the next call.
    */
   get holdsWrites(): boolean {
     if (this.lagLimitBytes === 0) return false;
@@ -192,7 +201,7 @@ export class StreamLog extends ChainAppender {
     return f64[head] - f64[slowest] > this.lagLimitBytes && !this.follows;
   }
 
-  /** The monotonic ms until which a shutdown waits for replicas, or 0 if none waits. */
+  /** The deadline, in monotonic ms, of a shutdown that is waiting for replicas, or 0 if there is none. */
   get shutdownMs(): number {
     return this.words.f64[this.words.shutdownMs];
   }
@@ -201,7 +210,10 @@ export class StreamLog extends ChainAppender {
     this.words.f64[this.words.shutdownMs] = ms;
   }
 
-  /** Wakes the workers whose replicas wait for what was appended. Call it at the end of a batch, without latches. */
+  /**
+   * Wakes the workers that serve replicas, if this thread has appended since the last call. Call it at the end of a
+   * batch, without holding latches.
+   */
   wakeFeeders(): void {
     if (!this.hasAppended) return;
     this.hasAppended = false;
@@ -212,7 +224,7 @@ export class StreamLog extends ChainAppender {
 
   // ---- a replica
 
-  /** True if this server is a replica: its stream is that of its master, byte by byte. */
+  /** True if this server is a replica. Its stream is then a byte-for-byte copy of its master's. */
   get follows(): boolean {
     return this.words.i32[this.words.follows] !== 0;
   }
@@ -222,7 +234,7 @@ export class StreamLog extends ChainAppender {
     return this.follows && this.applyError.exists;
   }
 
-  /** Appends `owed`, if there is something and it has been applied. */
+  /** Appends the master's pending command (`pendingCommand`) to the stream, unless there is none or it failed. */
   putOwed(): void {
     const { buf, start, end, client } = this.owed;
     if (buf === null) return;
@@ -230,10 +242,10 @@ export class StreamLog extends ChainAppender {
     if (!client.hasFailed) this.passOn(buf, start, end, client.db);
   }
 
-  /** Appends whole commands of the master. `db` is its database after them. */
+  /** Appends complete commands received from the master. `db` is the database selected after the last of them. */
   passOn(buf: Buffer, start: number, end: number, db: number): void {
     this.begin();
-    // A command without latches, such as PING, may meet a promotion.
+    // The server may have been promoted in the meantime, because a command such as PING holds no latches.
     if (this.follows) {
       this.append(buf, start, end);
       this.words.i32[this.words.db] = db;
@@ -247,7 +259,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Returns the end of the stream, or null if changes are not recorded, so that the data has no position in a history.
+   * Returns the replication id and offset of the head, or null if changes are not being recorded and the data therefore
+   * has no position in a history.
    */
   position(): StreamPosition | null {
     const { f64, head } = this.words;
@@ -258,14 +271,14 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Makes this server a replica. It keeps its history, with which the new master may continue. All latches must be
-   * held.
+   * Makes this server a replica. Its history is kept, so that the new master may accept a partial resync. All latches
+   * must be held.
    */
   followMaster(): void {
     this.words.i32[this.words.follows] = 1;
   }
 
-  /** Restarts the stream at the position of a snapshot that the data now comes from. All latches must be held. */
+  /** Restarts the stream at the id and offset of the snapshot that has just been loaded. All latches must be held. */
   adopt(position: StreamPosition): void {
     this.changeHistory(() => {
       const { i32, f64, ids, head, secondOffset, db } = this.words;
@@ -278,19 +291,20 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Continues the history under the id that the master has sent, in the master's dialect. */
+  /** Handles +CONTINUE: continues the history under the replication id and dialect that the master sent. */
   continueAs(id: string, dialect: PeerDialectName): void {
     this.changeHistory(() => {
       if (!this.follows) return;
       if (id !== this.id) this.rename(id, dialect);
-      // Under the same id, the dialect was only a guess: the files of Redis and of earlier versions name none.
+      // The id is unchanged, but the dialect was only inferred: files written by Redis or by earlier versions do not
+      // record one.
       else this.words.i32[this.words.dialect] = PEER_DIALECT_NAMES.indexOf(dialect);
     });
   }
 
   /**
-   * Makes this server a master, with the new history `id`. By default it keeps the dialect of its old master. All
-   * latches must be held.
+   * Makes this server a master, with the new replication id `id`. By default it keeps the dialect of its previous
+   * master. All latches must be held.
    */
   promote(id: string, dialect = this.dialect.name): void {
     this.link.reset();
@@ -301,12 +315,15 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Gives the history a new id. Replicas that know only the old id can continue up to here. */
+  /**
+   * Gives the history a new replication id, and keeps the old one as the second id. Replicas with the old id can still
+   * continue from offsets up to the current head.
+   */
   private rename(id: string, dialect: PeerDialectName): void {
     const { i32, f64, ids, head, secondOffset, hasNewDialect } = this.words;
     i32[hasNewDialect] = Number(dialect !== this.dialect.name);
     i32[this.words.dialect] = PEER_DIALECT_NAMES.indexOf(dialect);
-    // Without a record of the changes, the old id says nothing about the data.
+    // If changes were not being recorded, the old id does not describe the data, so it is not kept as the second id.
     ids.write(id + (this.isOpen ? this.id : '0'.repeat(ID_DIGITS)), 'latin1');
     f64[secondOffset] = this.isOpen ? f64[head] : -1;
   }
@@ -334,8 +351,9 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Lets the history of a master go on in another dialect, under the new `id`. Unless it `isForced`, nothing changes
-   * while a foreign replica is connected, which would need a snapshot. All latches must be held.
+   * Switches a master's stream to another dialect, under the new replication id `id`. Unless `isForced` is set, it does
+   * nothing while a foreign replica is connected, because that replica would need a full resync. All latches must be
+   * held.
    */
   changeDialect(dialect: PeerDialectName, id: string, isForced: boolean): void {
     this.changeHistory(() => {
@@ -344,12 +362,12 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Counts records that only Skein replicas get. */
+  /** Adds to the count of wrapped records, which only Skein replicas can apply. */
   markWrapped(records: number): void {
     Atomics.add(this.words.i32, this.words.wrapped, records);
   }
 
-  /** Returns the number of such records since the last call on any thread. */
+  /** Returns the number of wrapped records since the last call on any thread, and resets the count. */
   takeWrapped(): number {
     const { i32, wrapped } = this.words;
     return i32[wrapped] === 0 ? 0 : Atomics.exchange(i32, wrapped, 0) >>> 0;
@@ -367,7 +385,7 @@ export class StreamLog extends ChainAppender {
     }
   }
 
-  /** Returns the position behind the last byte. */
+  /** Returns the position after the last byte. */
   headNow(): number {
     return this.locked(() => this.words.f64[this.words.head]);
   }
@@ -378,21 +396,27 @@ export class StreamLog extends ChainAppender {
     return Math.max(f64[start], f64[floorBlock] * this.memory.blockBytes, this.neededFrom());
   }
 
-  /** Copies bytes of [position, end) into `to`, as far as they fit. Returns how many, or -1 if they are gone. */
+  /**
+   * Copies as many bytes of [position, end) as fit into `to`. Returns the number of bytes copied, or -1 if the backlog
+   * no longer contains them.
+   */
   read(position: number, to: Buffer, end = this.headNow()): number {
     const bytes = Math.min(end - position, to.length);
     this.reader.copyOut(position, position + bytes, to, 0);
-    // A block may have been used again meanwhile.
+    // Checked after the copy, because a block may have been reused while it was being read.
     return this.locked(() => this.firstKept()) > position ? -1 : bytes;
   }
 
-  /** Notes that the worker feeds one replica more, or one less. */
+  /** Adjusts the number of replicas that `worker` serves by `by`. */
   countFeeder(worker: number, by: 1 | -1): void {
     raiseWord(this.words.i32, this.words.feedersEnd, worker + 1);
     Atomics.add(this.words.i32, this.words.feeders + worker, by);
   }
 
-  /** Keeps the stream from `position` on for a slot migration; null ends that. Only the acceptor calls it. */
+  /**
+   * Retains the stream from `position` on for the slot migration `reader`, or stops retaining it if `position` is null.
+   * Only the acceptor calls this.
+   */
   keepFor(reader: object, position: number | null): void {
     if (position === null) this.exports.delete(reader);
     else this.exports.set(reader, position);
@@ -424,7 +448,7 @@ export class StreamLog extends ChainAppender {
     this.moveCursors(() => this.replicas.release(index));
   }
 
-  /** Notes that the replica has got everything before `position`. */
+  /** Moves the replica's cursor: everything before `position` has been sent to it. */
   advance(index: number, position: number): void {
     this.moveCursors(() => this.replicas.setCursor(index, position));
   }
@@ -442,14 +466,14 @@ export class StreamLog extends ChainAppender {
     for (let worker = 0; worker < this.memory.workers; worker++) this.wakeWorker(worker);
   }
 
-  /** Returns the position behind the last change. */
+  /** Returns the position after the last data change. */
   changedNow(): number {
     return this.locked(() => this.words.f64[this.words.changed]);
   }
 
   /**
-   * Asks the replicas for their offsets, for a client that waits until they have acknowledged `offset`, unless a GETACK
-   * follows it already.
+   * Registers a client that waits for replicas to acknowledge `offset`, and appends REPLCONF GETACK unless the stream
+   * already contains one after that offset.
    */
   askFor(offset: number): void {
     const { f64, awaited, asked } = this.words;
@@ -461,8 +485,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Asks replicas for their offsets, unless the stream ends with that question. Returns the answer of a replica that
-   * has all of the stream.
+   * Appends REPLCONF GETACK, unless the stream already ends with one. Returns the offset that a fully caught-up replica
+   * will acknowledge in response.
    */
   askForAll(): number {
     const { f64, head, asked } = this.words;
@@ -471,8 +495,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Records that a replica has `offset`, and wakes clients that wait for it. `synced` is -1 if it did not tell what is
-   * on its disk.
+   * Records that a replica has acknowledged `offset`, and wakes the workers if a client is waiting for that. `synced`
+   * is the offset up to which the replica's AOF is synced, or -1 if it did not report one.
    */
   acknowledge(index: number, offset: number, synced: number, nowMs: number): void {
     const { f64, awaited } = this.words;
@@ -480,8 +504,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Lets a replica share a snapshot that was cut at `position`. Returns false if the stream behind it, or the replica,
-   * is gone.
+   * Attaches a replica to an existing snapshot that was taken at `position`. Returns false if the stream after that
+   * position has been discarded, or the replica has disconnected.
    */
   join(replica: ReplicaRef, position: number): boolean {
     return this.locked(() => {
@@ -498,14 +522,17 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * A name that changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of
-   * it.
+   * A string that changes whenever the stream gets a new replication id or is restarted. Replicas must then reconnect
+   * to learn of the change.
    */
   get historyName(): string {
     return `${this.id}/${this.words.i32[this.words.era]}`;
   }
 
-  /** Replaces both ids, so that no replica can continue (DEBUG CHANGE-REPL-ID). */
+  /**
+   * Sets a new replication id and clears the second id, so that no replica can do a partial resync (DEBUG
+   * CHANGE-REPL-ID).
+   */
   forgetIds(id: string): void {
     this.locked(() => {
       this.words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
@@ -522,7 +549,10 @@ export class StreamLog extends ChainAppender {
     return this.locked(() => ({ head: f64[head], first: this.firstKept(), secondOffset: f64[secondOffset] }));
   }
 
-  /** Returns the bytes that are kept: as the backlog, and beyond it for slow replicas. */
+  /**
+   * Returns the number of retained bytes: those that count as the backlog, and the additional bytes retained for slow
+   * replicas.
+   */
   keptBytes(): { backlog: number; replicas: number } {
     const { head, first } = this.stats();
     const all = this.isOpen ? head - first : 0;
@@ -531,8 +561,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Lets a replica that has the history `id` up to `position` go on from there. Returns true if it can; its cursor then
-   * keeps what it needs.
+   * Attempts a partial resync for a replica that has the history `id` up to `position`. On success it returns true,
+   * marks the replica online and sets its cursor, which retains the bytes that it needs.
    */
   resume(index: number, id: string, position: number): boolean {
     return this.locked(() => {
@@ -543,14 +573,15 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Returns true if `resume` would accept such a replica now. */
+  /** Returns true if `resume` would currently accept a replica with this id and position. */
   canResume(id: string, position: number, isForeign: boolean): boolean {
     return this.locked(() => this.keeps(id, position, isForeign));
   }
 
   private keeps(id: string, position: number, isForeign: boolean): boolean {
     const { i32, f64, head, secondOffset, hasNewDialect } = this.words;
-    // A foreign replica has only the data of the old dialect, or cannot read the new one.
+    // A foreign replica cannot continue across a change of dialect: it either has only the data that the old dialect
+    // could express, or cannot read the new dialect.
     const isSecond = id === this.secondId && position <= f64[secondOffset] && !(isForeign && i32[hasNewDialect] === 1);
     return this.isOpen && (id === this.id || isSecond) && position >= this.firstKept() && position <= f64[head];
   }
@@ -560,7 +591,7 @@ export class StreamLog extends ChainAppender {
     return this.words.i32[this.words.isOpen] !== 0;
   }
 
-  /** Begins the kept history, when the first replica has come. All latches must be held. */
+  /** Starts recording changes, with an empty backlog at the current head. All latches must be held. */
   private open(): void {
     const { i32, f64, head, start, isOpen, era } = this.words;
     i32[era]++;
@@ -573,8 +604,9 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Stops recording changes. So the history ends, and the next one gets the id `next`. Returns false if a replica, the
-   * change feed or a slot migration needs the stream. All latches must be held.
+   * Stops recording changes. This ends the history, and the next history gets the replication id `next`. Does nothing
+   * and returns false if a replica, the change feed or a slot migration still needs the stream. All latches must be
+   * held.
    */
   close(next: string): boolean {
     return this.locked(() => {
@@ -594,34 +626,36 @@ export class StreamLog extends ChainAppender {
     f64[secondOffset] = -1;
   }
 
-  /** True while this server has no stream, because other nodes of its group decide about the data or a part of it. */
+  /**
+   * True while this server has no replication stream, because other nodes of its group control all or part of the data.
+   */
   get isStandby(): boolean {
     return this.words.i32[this.words.isStandby] !== 0;
   }
 
   /**
-   * Ends the history although it may have readers, because its last changes may never be committed. The next one gets
-   * the id `next`, and begins only after `endStandby`. All latches must be held.
+   * Enters standby: ends the history even if it has readers, because its last changes may never be committed. The next
+   * history gets the replication id `next`, and can begin only after `endStandby`. All latches must be held.
    */
   beginStandby(next: string): void {
     const { i32, f64, head, changed, isStandby } = this.words;
     this.changeHistory(() => {
       i32[isStandby] = 1;
       if (!this.isOpen) return;
-      // The gap keeps a replica of the old history from counting for WAIT before it is disconnected.
+      // Skips one offset, so that a replica of the old history cannot satisfy WAIT before it is disconnected.
       f64[changed] = ++f64[head];
       this.endHistory(next);
     });
   }
 
-  /** Lets a history begin again. All latches must be held. */
+  /** Leaves standby, so that a new history can begin. All latches must be held. */
   endStandby(): void {
     this.words.i32[this.words.isStandby] = 0;
   }
 
   /**
-   * Sets the cursors of these replicas to the head, at the cut of a snapshot, and returns that position. All latches
-   * must be held.
+   * Sets the cursors of these replicas to the head, and returns that position. Call it at the snapshot point of a full
+   * synchronization. It starts recording if necessary. All latches must be held.
    */
   cut(replicas: readonly ReplicaRef[]): number {
     return this.locked(() => {

@@ -1,15 +1,15 @@
 /**
- * Positions of the stream at which a transaction is known to begin, each with the database in force there. The stream
- * itself cannot tell: a value may look like commands. The change feed parses from the last mark to a client's position,
- * and so checks it.
+ * A sparse index of the replication stream. A *mark* is a position at which a transaction is known to begin, together
+ * with the database selected there. Such boundaries cannot be found from the bytes alone, because a value may look like
+ * commands. The change feed validates a client's position by parsing from the preceding mark up to it.
  *
- *   memory (Float64)   feed-backlog-size │ marks ever made │ position of the next │ ring of: position, database
+ *   memory (Float64)   feed-backlog-size │ total marks │ position of the next mark │ ring of (position, database)
  *
- * Invariant: marks are read and changed under the lock of the stream.
+ * Invariant: marks are read and changed under the stream's lock.
  */
 import { doublesOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
-/** The min distance of two marks. */
+/** The minimum distance between two marks. */
 const SPACING_BYTES = 32 * 1024;
 const FEED_BYTES = 0;
 const COUNT = 1;
@@ -18,16 +18,16 @@ const RING = 3;
 
 export interface StreamMark {
   readonly offset: number;
-  /** The database in force, or -1 if a SELECT comes before the next change. */
+  /** The database selected at this position, or -1 if a SELECT precedes the next change. */
   readonly db: number;
 }
 
-/** The part of the history that the change feed can read at one moment. */
+/** The range of the replication history that the change feed can currently read. */
 export interface KeptHistory {
   readonly id: string;
   readonly secondId: string;
   readonly secondOffset: number;
-  /** The first mark whose bytes are kept, or the head. */
+  /** The offset of the first mark whose bytes are still retained, or the head if there is none. */
   readonly oldest: number;
   readonly head: number;
 }
@@ -47,17 +47,22 @@ export class StreamMarks {
     this.capacity = Math.floor((this.words.length - RING) / 2);
   }
 
-  /** The bytes that the stream keeps for the change feed, or 0 if it is off. */
+  /** How many bytes the stream retains for the change feed, or 0 if the feed is disabled. */
   get feedBytes(): number {
     return this.words[FEED_BYTES];
   }
 
-  /** Sets how much the feed keeps. A position needs the mark before it, so somewhat more than `bytes` is kept. */
+  /**
+   * Sets how many bytes are retained for the change feed. SPACING_BYTES is added, because reading from a position
+   * requires the mark before it.
+   */
   keepForFeed(bytes: number): void {
     this.words[FEED_BYTES] = bytes === 0 ? 0 : bytes + SPACING_BYTES;
   }
 
-  /** Notes that a transaction begins at `offset`. */
+  /**
+   * Adds a mark for a transaction that begins at `offset`, unless the previous mark is less than SPACING_BYTES away.
+   */
   record(offset: number, db: number): void {
     const { words } = this;
     if (offset < words[NEXT]) return;
@@ -71,7 +76,7 @@ export class StreamMarks {
     this.words[COUNT] = this.words[NEXT] = 0;
   }
 
-  /** Returns the first mark at or behind `offset`. */
+  /** Returns the first mark at or after `offset`, or null. */
   from(offset: number): StreamMark | null {
     return this.mark(this.search(offset));
   }
@@ -95,7 +100,7 @@ export class StreamMarks {
     return { offset: this.words[at], db: this.words[at + 1] };
   }
 
-  /** Returns the number of the first mark that is not before `offset`. */
+  /** Returns the sequence number of the first mark at or after `offset`, by binary search. */
   private search(offset: number): number {
     let low = this.firstNumber;
     for (let high = this.words[COUNT]; low < high; ) {

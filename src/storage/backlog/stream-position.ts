@@ -1,4 +1,4 @@
-/** The position of a data set in a replication history, as files keep it. */
+/** The position of a data set in a replication history, and its encoding as RDB aux fields. */
 import { dialectOfVersion, isPeerDialectName, type PeerDialectName } from '../keyspace/rdb/dialects.ts';
 
 export const DIALECT_FIELD = 'repl-stream-dialect';
@@ -6,7 +6,7 @@ export const DIALECT_FIELD = 'repl-stream-dialect';
 export interface StreamPosition {
   readonly id: string;
   readonly offset: number;
-  /** The database in which the stream goes on, or -1 if it goes on with SELECT. */
+  /** The database selected at this offset, or -1 if the stream continues with a SELECT. */
   readonly db: number;
   readonly dialect: PeerDialectName;
 }
@@ -28,7 +28,10 @@ export function positionOfFields(fields: ReadonlyMap<string, string>, databases:
   return { id, offset: Number(offset), db: Number(db), dialect: dialectOfFields(fields) };
 }
 
-/** Redis and Valkey name no dialect. Their replicas have all that the server which wrote the file knows. */
+/**
+ * Returns the dialect that the aux fields name. Files from Redis and Valkey name none, so it is derived from the
+ * version of the server that wrote the file: that server's replicas support everything it does.
+ */
 function dialectOfFields(fields: ReadonlyMap<string, string>): PeerDialectName {
   const named = fields.get(DIALECT_FIELD) ?? '';
   if (isPeerDialectName(named)) return named;

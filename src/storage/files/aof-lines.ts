@@ -1,10 +1,11 @@
 /**
- * Annotation lines of a journal file, except the batch headers (src/storage/journal/batch-header.ts): the first line,
- * and format 1's mark lines of cross-shard transactions. docs/internals/formats.md describes them.
+ * Formats and parses the annotation lines of a journal file: the file line (its first line), and the mark lines that
+ * format 1 used for cross-shard transactions. Batch headers are in src/storage/journal/batch-header.ts. See
+ * docs/internals/formats.md.
  */
 import { crc32 } from 'node:zlib';
 
-/** The version of the file format. Raised when the meaning of any byte changes. */
+/** The version of the file format. Increment it whenever the meaning of any byte changes. */
 const FORMAT_VERSION = 2;
 export const MAX_FILE_LINE_BYTES = 128;
 
@@ -51,7 +52,7 @@ const MARK_WORD = '#SKEIN-TX ';
 
 /**
  * Parses the mark lines at the start of `bytes`: one or more lines `#SKEIN-TX <start> <shard>:<end> …` with the same
- * `start`. Returns shard, end, shard, end …, or null if they do not have exactly this form.
+ * `start`. Returns the flat list [shard, end, shard, end, …], or null if the lines are malformed.
  */
 export function parseMarks(bytes: Buffer, start: number): number[] | null {
   const parts: number[] = [];

@@ -1,5 +1,6 @@
 /**
- * The manifest of a shard's directory, in the syntax of Redis 7: names the files with the shard's data, in order.
+ * The manifest of a shard's directory, in the syntax of the Redis 7 multi-part AOF. It lists the files that contain the
+ * shard's data, in load order: an optional base file, then incremental files (*increments*).
  *
  *   file appendonly.aof.1.base.aof seq 1 type b
  *   file appendonly.aof.2.incr.aof seq 2 type i
@@ -7,7 +8,7 @@
 import { type Files, readWhole } from '../../env/files.ts';
 import { DamageError } from './damage.ts';
 
-/** The beginning of the line by which Skein stops Redis from starting (redis-fence.ts). */
+/** The prefix of the guard line, which prevents Redis from starting in the directory (redis-guard.ts). */
 export const FENCE_MARK = 'SKEIN:';
 
 export interface ShardManifest {
@@ -21,7 +22,7 @@ export interface ManifestFile {
   sequence: number;
 }
 
-/** Returns a name without a directory, such as `appendonly.aof.1.base.aof`. */
+/** Returns the file name of a base that contains records, such as `appendonly.aof.1.base.aof`. */
 export function baseFileName(prefix: string, sequence: number): string {
   return `${prefix}.${sequence}.base.aof`;
 }
@@ -65,8 +66,8 @@ export function readManifest(files: Files, path: string, ofRedis = false): Shard
 }
 
 /**
- * Parses a manifest. Errors name the line and contain Redis's message, because people search for it. With `ofRedis` it
- * accepts a manifest without increment, and the fence.
+ * Parses a manifest. Errors give the line number and contain Redis's own message, because users search for it. With
+ * `ofRedis`, it also accepts a manifest without an increment, and a guard line.
  */
 export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   const manifest: ShardManifest = { base: null, increments: [] };
@@ -83,7 +84,7 @@ export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   return manifest;
 }
 
-/** The known fields, then perhaps others from later versions, each a name and a value. */
+/** Matches a manifest line: the known fields, optionally followed by name-value pairs from later versions. */
 const LINE = /^file (\S+|"(?:[^"\\]|\\.)*") seq (\d{1,15}) type (\S+)(?: [^\s"]+ (?:[^\s"]+|"(?:[^"\\]|\\.)*"))*\r?$/;
 const MAX_LINE_LENGTH = 1024;
 

@@ -1,9 +1,9 @@
-/** A sliding window over an open file, for reading ranges of it. Reads ahead in large pieces. */
+/** A buffered sliding window for reading byte ranges of an open file. It reads ahead in large chunks. */
 import { type Files, readFully } from '../../env/files.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
 
-/** Takes the size of the file once, so it does not see what is appended later. The caller closes `fd`. */
+/** Reads the file size once, in the constructor, so bytes appended later are not visible. The caller closes `fd`. */
 export class ByteWindow {
   readonly size: number;
   private readonly files: Files;
@@ -20,8 +20,8 @@ export class ByteWindow {
   }
 
   /**
-   * Returns `length` bytes from `offset` on, or fewer at the end of the file or beyond 1 MiB. Valid until the next
-   * call.
+   * Returns up to `length` bytes starting at `offset`. The result is shorter at the end of the file, and at most 1 MiB.
+   * It is valid only until the next call.
    */
   view(offset: number, length: number): Buffer {
     length = Math.min(length, this.size - offset, WINDOW_BYTES);

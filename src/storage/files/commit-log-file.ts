@@ -1,6 +1,6 @@
 /**
- * The file of the commit log (src/storage/journal/commit-log.ts): creates it, and completes the files of the shards
- * from it.
+ * Creates the commit log file (src/storage/journal/commit-log.ts), and during recovery uses it to restore bytes missing
+ * from the shards' files.
  */
 import { crc32 } from 'node:zlib';
 import { closeQuietly, type Files, OPEN, readFully, readWhole, removeQuietly, writeAllParts } from '../../env/files.ts';
@@ -11,15 +11,15 @@ import { fileRightsIn } from './data-set-rights.ts';
 import { readFileLine } from './journal-file.ts';
 
 /**
- * Longer writes would make the kernel cache the file in long pieces, and each later sync would have to go through a
- * whole one.
+ * The size of each write that fills a new log with zeros. Larger writes would make the kernel cache the file in large
+ * chunks, and every later fsync would have to process a whole chunk.
  */
 const FILL_BYTES = 4096;
 const ADVICE =
   `If an older version of Skein has run here since the crash, or the file was changed on purpose, move ${COMMIT_LOG} away. ` +
   'The writes that only it has are then lost.';
 
-/** Bytes that belong at `offset` of a journal file. */
+/** Bytes from the commit log that belong at `offset` in a journal file. */
 interface Copy {
   readonly offset: number;
   readonly bytes: Buffer;
@@ -37,8 +37,8 @@ export function commitLogPath({ directory }: DataSetLocation): string {
 }
 
 /**
- * Creates an empty log in place of one that is not needed, and returns its descriptor. The caller syncs it and its
- * directory before it is used. Throws system errors.
+ * Creates a zero-filled log, replacing an existing one, which must no longer be needed. Returns its file descriptor.
+ * The caller must sync the file and its directory before using it. Throws system errors.
  */
 export function createCommitLog(location: DataSetLocation): number {
   const { files } = location;
@@ -57,24 +57,24 @@ export function createCommitLog(location: DataSetLocation): number {
 }
 
 /**
- * Writes what the files of the shards lack from the commit log, if there is one, and removes the log. Returns the
- * number of bytes that were missing. It can be repeated after a crash. Throws system errors, and DamageError before it
- * changes anything.
+ * If a commit log exists, writes its entries into the shards' files and removes it. Returns the number of bytes that
+ * were missing from those files. It is idempotent, so it can be repeated after a crash. Throws system errors, and
+ * DamageError before it changes anything.
  */
 export function applyCommitLog(location: DataSetLocation, dataSet: DataSet): number {
   const { files } = location;
   const { copied, missingBytes } = readCommitLog(location, dataSet);
   for (const increment of copied) complete(files, increment);
-  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back, also if an earlier
-  // start removed it.
+  // The removal must be durable, even if an earlier start performed it: recovery may truncate the files next, and a log
+  // that reappeared would no longer match the bytes appended there.
   if (files.exists(commitLogPath(location))) files.remove(commitLogPath(location));
   files.syncDirectory(location.directory);
   return missingBytes;
 }
 
 /**
- * Compares the commit log, if there is one, with the files of the shards, and changes nothing. Throws like
- * `applyCommitLog`.
+ * Compares the commit log, if there is one, with the shards' files, without changing anything. Throws the same errors
+ * as `applyCommitLog`.
  */
 export function readCommitLog(
   location: DataSetLocation,
@@ -96,8 +96,8 @@ function incrementsOf(location: DataSetLocation, shard: number): Increment[] {
 }
 
 /**
- * Adds each valid entry of the log to the increment that it belongs to. Others are torn, partly overwritten, or of
- * files that are gone.
+ * Assigns each valid log entry to the increment whose salt matches its checksum, and sorts the entries by offset. Other
+ * entries are ignored: they are torn, partly overwritten, or belong to files that have been removed.
  */
 function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
   let at = log.indexOf(ENTRY_MAGIC);
@@ -108,7 +108,7 @@ function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
     const candidates = end <= log.length ? increments[log.readUInt32LE(at + ENTRY.shard)] : undefined;
     const owner = candidates?.find(({ salt }) => crc32(covered, salt >>> 0) === crc);
     const bytes = log.subarray(at + ENTRY.bytes, end);
-    // An entry is empty if the one before it has already reached beyond the head of its commit.
+    // An entry is empty if the previous entry already covered all bytes of its commit.
     if (bytes.length > 0) owner?.copies.push({ offset: log.readDoubleLE(at + ENTRY.offset), bytes });
     at = log.indexOf(ENTRY_MAGIC, owner === undefined ? at + 1 : end);
   }
@@ -116,8 +116,8 @@ function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
 }
 
 /**
- * Counts the bytes that a file lacks. A loss of power leaves them out or zero, so it throws DamageError for any other
- * difference.
+ * Counts the bytes that are in the commit log but missing from the file. After a power loss such bytes are absent or
+ * zero, so any other difference throws DamageError.
  */
 function countMissing(files: Files, { path, copies }: Increment): number {
   const fd = files.open(path, OPEN.read);
@@ -144,8 +144,8 @@ function countMissing(files: Files, { path, copies }: Increment): number {
 }
 
 /**
- * Writes all copies, also those that the file seems to have: after a failed sync the kernel may have them in its cache
- * only.
+ * Writes all log entries into the file and syncs it. This includes bytes that the file appears to contain, because
+ * after a failed fsync they may exist only in the page cache.
  */
 function complete(files: Files, { path, copies }: Increment): void {
   const fd = files.open(path, OPEN.update);

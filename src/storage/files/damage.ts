@@ -1,12 +1,14 @@
-/** One file of a directory cannot be restored alone. */
+/**
+ * The default advice for a corrupt file of a data set. Restoring only that file would leave the shards inconsistent.
+ */
 export const ADVICE_FOR_DIRECTORIES = 'Take the whole directory from a backup: its files belong together.';
 
-/** Thrown for a file that must not be loaded. `offset` is the first byte that cannot be read. */
+/** Thrown for a corrupt file, which must not be loaded. `offset` is the first byte that cannot be read. */
 export class DamageError extends Error {
   readonly path: string;
   readonly offset: number;
   readonly errorText: string;
-  /** What the operator can do: a sentence. */
+  /** A sentence that tells the operator what to do. */
   readonly advice: string;
   constructor(
     path: string,
@@ -23,7 +25,7 @@ export class DamageError extends Error {
   }
 }
 
-/** Thrown for a file that may be sound, but whose contents this version does not know. */
+/** Thrown for a file that may be intact, but contains data that this version does not support. */
 export class UnknownDataError extends DamageError {
   constructor(path: string, offset: number, errorText: string, advice: string) {
     super(path, offset, errorText, advice, 'cannot be loaded');

@@ -1,20 +1,20 @@
 /**
- * The directory of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards
- * (rule "shards belong to the data set"), and a directory for each shard, which a stock redis-server can load.
+ * The directory of a data set (`<dir>/<appenddirname>`). It contains a manifest with the number of shards
+ * (rule "shards belong to the data set"), and one directory per shard, which an unmodified redis-server can load.
  *
- *   skein.manifest                        format, number of shards, id                            replaced as a whole
- *   shard-0/appendonly.aof.manifest       names the files in order (aof-manifest.ts)              replaced as a whole
- *   shard-0/appendonly.aof.1.base.aof     state at some position; optional                        never changed
- *   shard-0/appendonly.aof.1.incr.aof     every record since                                      appended, cut by recovery
- *   skein.commits                         copies of the newest bytes of the increments (commit-log-file.ts)     overwritten in place
- *   skein.taken-over                      if there are files of a Redis server: which (redis-files.ts)
- *   appendonly.aof.manifest               stops a Redis server from starting here (redis-fence.ts)
- *   .gitignore                            keeps Git and source scanners out
+ *   skein.manifest                      format, number of shards, id; replaced atomically
+ *   shard-0/appendonly.aof.manifest     lists the files in order (aof-manifest.ts); replaced atomically
+ *   shard-0/appendonly.aof.1.base.aof   the state at some position; optional, never modified
+ *   shard-0/appendonly.aof.1.incr.aof   all later records; appended to, truncated by recovery
+ *   skein.commits                       the commit log (commit-log-file.ts); overwritten in place
+ *   skein.taken-over                    describes imported Redis files, if there are any (redis-files.ts)
+ *   appendonly.aof.manifest             prevents a Redis server from starting here (redis-guard.ts)
+ *   .gitignore                          makes Git and source scanners ignore the directory
  *
- * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
- * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the
- *              directory has other files, moved into it piece by piece, skein.manifest last. A start completes an
- *              interrupted move. Remains of an interrupted creation are removed by the next one.
+ * Invariant 1: a manifest lists a file only after the file's content and directory entry are on stable storage.
+ * Invariant 2: a data set appears atomically. It is created in a temporary directory and synced. That directory is then
+ * renamed or, if the target contains other files, its entries are moved one by one, skein.manifest last. Startup
+ * completes an interrupted move. Leftovers of an interrupted creation are removed by the next creation.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
@@ -56,16 +56,22 @@ export interface DataSet extends Sharding {
   id: string;
 }
 
-/** Thrown if the directory cannot be used. The text says why. */
+/** Thrown if the data directory cannot be used. The message gives the reason. */
 export class DataSetError extends Error {}
 
 export { TOP_MANIFEST };
 export const COMMIT_LOG = 'skein.commits';
-/** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
+/**
+ * The manifest format of a data set whose slots are assigned to shards round-robin. Versions that support only slot
+ * ranges reject it.
+ */
 const STRIPED_FORMAT = 2;
-/** The format of a data set whose shards have ranges of slots. */
+/** The manifest format of a data set in which each shard has a contiguous range of slots. */
 const RANGES_FORMAT = 1;
-/** Directory names of replaced data sets: one to keep, and one to remove. */
+/**
+ * Prefixes of the directories to which a replaced data set is moved: the first if it is kept as a backup, the second if
+ * it is to be removed.
+ */
 const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
 
@@ -79,7 +85,7 @@ export function shardDirectoryName(shard: number): string {
   return `shard-${shard}`;
 }
 
-/** Returns the content of skein.manifest, whose last line is the CRC-32 of the others. */
+/** Returns the content of skein.manifest. Its last line is the CRC-32 of the preceding lines. */
 export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
   const text = `skein-data ${isStriped ? STRIPED_FORMAT : RANGES_FORMAT}\nshards ${shards}\nid ${id}\n`;
   return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
@@ -100,7 +106,8 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
 }
 
 /**
- * Reads the data set's manifest. Returns null if there is no complete data set. Throws DamageError and DataSetError.
+ * Reads the data set's manifest, after completing any interrupted move. Returns null if there is no complete data set.
+ * Throws DamageError and DataSetError.
  */
 export function readDataSet(location: DataSetLocation): DataSet | null {
   const path = `${location.directory}/${TOP_MANIFEST}`;
@@ -108,19 +115,22 @@ export function readDataSet(location: DataSetLocation): DataSet | null {
   return location.files.exists(path) ? parseTopManifest(path, readWhole(location.files, path)) : null;
 }
 
-/** Writes the state of a shard as records: calls `writer.journal.command…`, then `writer.next()`, for each. */
+/**
+ * A callback that writes the state of a shard as records. For each record it calls `writer.journal.command` and the
+ * `arg…` methods, then `writer.next()`.
+ */
 export type StateSource = (shard: number, writer: BaseWriter) => void;
 
-/** Creates an empty data set. Throws DataSetError if there are directories of another. */
+/** Creates an empty data set. Throws DataSetError if the directory already contains shard directories. */
 export function createDataSet(location: DataSetLocation, shards: number, isStriped = false): DataSet {
   refuseShards(location);
   return replaceDataSet(location, { shards, isStriped }, null);
 }
 
 /**
- * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves
- * the old one or the new one. Other files in the directory stay. `starts` has the position of each shard's first record
- * if journals were open before; else 0.
+ * Creates a data set and replaces any existing one. Its bases contain the state from `source`, or it is empty if
+ * `source` is null. A crash leaves either the old or the new data set. Unrelated files in the directory are kept.
+ * `starts` gives the position of each shard's first record if the journals were open before; the default is 0.
  */
 export function replaceDataSet(
   location: DataSetLocation,
@@ -139,7 +149,7 @@ export function replaceDataSet(
   }
 }
 
-/** Works like finishMaking, and removes the previous data set. */
+/** Works like finishCreation, but removes the previous data set instead of keeping it. */
 export function finishReplacing(
   location: DataSetLocation,
   sharding: Sharding,
@@ -152,39 +162,43 @@ export function finishReplacing(
 }
 
 /**
- * Returns true if a complete data set is not moved to its final path yet. Only the next start may complete the move.
+ * Returns true if a complete data set exists but its move to the final path was interrupted. Only the next startup may
+ * complete the move.
  */
 export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
   return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
 }
 
-/** Removes remains of replaced data sets. Called only when a complete one is in place. */
+/** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
 export function sweepReplaced({ files, directory }: DataSetLocation): void {
   for (const name of files.list(directory))
     if (name.startsWith(GOING)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
 
-/** Removes an incomplete data set, because a full disk may need the space. */
+/** Removes the temporary directory of an incomplete data set, because a full disk may need the space. */
 export function dropUnfinished({ files, directory }: DataSetLocation): void {
-  // A complete one may have been moved in part: the next start goes on with it.
+  // A complete data set is kept: it may have been partly moved, and the next startup finishes the move.
   if (!files.exists(`${directory}.making/${TOP_MANIFEST}`)) removeDirectoryQuietly(files, `${directory}.making`);
 }
 
-/** Removes a data set, and a complete one that was not moved to its final path. */
+/** Removes a data set and its temporary directory, even if that contains a complete data set. */
 export function removeDataSet({ files, directory }: DataSetLocation): void {
   for (const path of [directory, `${directory}.making`]) removeDirectoryQuietly(files, path);
 }
 
-/** Removes a directory that is not used. If that fails, it does no harm. */
+/** Removes an unused directory, and ignores errors. */
 function removeDirectoryQuietly(files: Files, path: string): void {
   try {
     files.removeDirectory(path);
   } catch {
-    // What is left does no harm.
+    // Leftover files are harmless.
   }
 }
 
-/** Creates the empty directories of a data set under its working name. Returns the directory of each shard. */
+/**
+ * Creates the empty directories of a new data set in the temporary directory `<directory>.making`. Returns the path of
+ * each shard's directory.
+ */
 export function beginMaking({ files, directory }: DataSetLocation, shards: number): string[] {
   const making = `${directory}.making`;
   files.removeDirectory(making);
@@ -198,8 +212,9 @@ export function beginMaking({ files, directory }: DataSetLocation, shards: numbe
 }
 
 /**
- * Completes the data set of `beginMaking` and moves it to its final path. `bases` has the base of each shard, which
- * must be in its directory and on stable storage. Returns where the previous data set is now (`aside`).
+ * Completes the data set started by `beginCreation`, and moves it to its final path. `bases` lists the base file of
+ * each shard, which must already be in the shard's directory and on stable storage. In the result, `aside` is the
+ * directory to which the previous data set was moved, or null.
  */
 export function finishMaking(
   location: DataSetLocation,
@@ -250,8 +265,9 @@ function writeBases(
 }
 
 /**
- * Moves a complete data set from its working name to its final path. Moves an existing one into a directory of its own
- * and returns that. After a crash at any step `adoptFinished` starts again and finds what is left to move.
+ * Moves a complete data set from its temporary directory to its final path. An existing data set is first moved into a
+ * new subdirectory, whose path is returned (otherwise null). After a crash at any step, `completeInterruptedMove` calls
+ * this again, and it moves whatever remains.
  */
 function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string | null {
   const { files, directory, parent } = location;
@@ -268,8 +284,8 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
   const old = present.filter((name) => {
     if (name === TOP_MANIFEST || name === COMMIT_LOG) return true;
     if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
-    // A shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was
-    // moved here.
+    // A shard directory belongs to the old data set if the new one still has a directory of that name to move, or has
+    // fewer shards. Otherwise an interrupted earlier attempt already moved it here.
     const index = /^shard-(\d+)$/.exec(name)?.[1];
     return index !== undefined && (incoming.has(name) || Number(index) >= shards);
   });
@@ -292,11 +308,14 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
 function adoptFinished(location: DataSetLocation): void {
   const { files, directory } = location;
   if (!isHalfMoved(location)) return;
-  // If the old one was being moved away for removal, all of it goes there.
+  // If the old data set was being moved away for removal, the rest of it is marked for removal as well.
   moveToFinalPath(location, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
 }
 
-/** Throws if there are shard directories without skein.manifest: it was removed, or they belong to something else. */
+/**
+ * Throws if shard directories exist without skein.manifest. Either the manifest was removed, or the directories do not
+ * belong to Skein.
+ */
 function refuseShards({ files, directory }: DataSetLocation): void {
   const found = files.list(directory).find((name) => /^shard-\d+$/.test(name));
   if (found !== undefined)
@@ -305,7 +324,7 @@ function refuseShards({ files, directory }: DataSetLocation): void {
     );
 }
 
-/** Returns the paths of a shard's temporary files, and of its journal files that the manifest does not name. */
+/** Returns the paths of a shard's temporary files, and of its journal files that the manifest does not list. */
 export function obsoleteFiles(location: DataSetLocation, shard: number): string[] {
   const { files, prefix } = location;
   const directory = shardDirectory(location, shard);

@@ -1,6 +1,6 @@
 /**
- * Checks files of a data set for `skein check`: journals and bases of Skein, append-only files and manifests of Redis,
- * RDB files. Only reads.
+ * Verifies data files for `skein check`: Skein's increments and bases, Redis's AOF files and manifests, and RDB files.
+ * It never modifies a file.
  */
 import { basename, dirname } from 'node:path';
 import { type Files, readWhole } from '../../env/files.ts';
@@ -19,34 +19,36 @@ const USUAL_DATABASES = 16;
 
 export interface CheckedFile {
   path: string;
-  /** Kind and contents of the file, for people. */
+  /** Human-readable lines that describe the type and contents of the file. */
   lines: string[];
   /** What is wrong, or '' if the file is valid. */
   errorText: string;
-  /** What can be done: a sentence, or ''. */
+  /** A sentence that tells the operator what to do, or ''. */
   advice: string;
-  /** The size to which the file can be cut to become valid, or -1 if it cannot be cut. */
+  /** The size to which the file can be truncated to make it valid, or -1 if truncation does not apply. */
   cutTo: number;
 }
 
-/** The functions that check records and values like a start does. */
+/** The functions that validate records and values in the same way as startup does. */
 export interface RecordValidators {
   record: RecordValidator;
   value: ValueValidator;
 }
 
-/** Files whose contents are still to be checked. Tasks do not depend on each other, so any thread can run one. */
+/**
+ * Files whose contents still have to be verified. Tasks are independent of each other, so they can run on any thread.
+ */
 export interface FileTask {
-  /** One file, or with `chain` all files of a shard of Skein. */
+  /** A single file or, if `chain` is set, all files of one Skein shard. */
   paths: readonly string[];
   chain: { shard: number; shards: number } | null;
-  /** True if the end of the last path may be torn. */
+  /** True if the last path is the last file of its AOF, so a torn tail is repairable. */
   isLast: boolean;
 }
 
 /**
- * Returns the task for a file or, if it is a manifest, its result and the tasks for what it names. Throws system
- * errors.
+ * Plans the check of `path`. For a data file it returns one task. For a manifest it returns the manifest's own result
+ * and tasks for the files that it lists. Throws system errors.
  */
 export function planCheck(files: Files, path: string): (CheckedFile | FileTask)[] {
   if (basename(path) === TOP_MANIFEST) return planDataSet(files, path);
@@ -76,7 +78,7 @@ function torn(path: string, lines: string[], offset: number, bytes: number, mayB
   return { path, lines, errorText, advice, cutTo: mayBeCut ? offset : -1 };
 }
 
-/** Turns a DamageError into a result. */
+/** Runs `check`, and converts a DamageError into a failed result. */
 function outcome(path: string, lines: string[], check: () => CheckedFile): CheckedFile {
   try {
     return check();
@@ -120,7 +122,9 @@ function planManifest(files: Files, path: string): (CheckedFile | FileTask)[] {
   return [whole(path, lines), ...paths.map((file, i) => ({ paths: [file], chain, isLast: i === paths.length - 1 }))];
 }
 
-/** Returns the shard that these files belong to, or null if they are not journals of Skein. */
+/**
+ * Returns the shard number and shard count from the files' header line, or null if they are not Skein journal files.
+ */
 function ownChain(files: Files, paths: readonly string[]): { shard: number; shards: number } | null {
   for (const path of paths) {
     const line = readFileLine(files, path);
@@ -129,7 +133,7 @@ function ownChain(files: Files, paths: readonly string[]): { shard: number; shar
   return null;
 }
 
-/** Checks the files of a shard of Skein like a start does. */
+/** Verifies the files of one Skein shard in the same way as startup does. */
 function checkChain(
   files: Files,
   paths: readonly string[],
@@ -149,7 +153,7 @@ function checkChain(
   });
 }
 
-/** Checks a single file. With `isLast` its end may be torn. */
+/** Verifies a single file. With `isLast`, a torn tail is reported as repairable. */
 function checkOne(files: Files, path: string, isLast: boolean, validators: RecordValidators): CheckedFile {
   const own = readFileLine(files, path);
   if (own !== null) return checkChain(files, [path], own);
@@ -168,7 +172,7 @@ function checkOne(files: Files, path: string, isLast: boolean, validators: Recor
   });
 }
 
-/** Checks the RDB data at the beginning of a file. Returns where they end. */
+/** Verifies the RDB data at the beginning of a file. Returns the offset at which that data ends. */
 function checkRdb(files: Files, path: string, lines: string[], validator: ValueValidator): number {
   lines.push('RDB data');
   const { version, keys, expiries, databases, databasesNeeded, libraries, endOffset } = runToEnd(
@@ -182,7 +186,7 @@ function checkRdb(files: Files, path: string, lines: string[], validator: ValueV
   return endOffset;
 }
 
-/** Mentions the setting `databases` if its default is too low. */
+/** Adds a line about the `databases` setting if the file needs more databases than the default. */
 function markDatabases(lines: string[], needed: number): void {
   if (needed > USUAL_DATABASES) lines.push(`the setting databases must be at least ${needed}`);
 }

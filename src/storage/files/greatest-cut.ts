@@ -1,6 +1,6 @@
 /**
- * Computes the cut for recovery: the latest position in each shard such that every transaction over several shards is
- * kept or lost as a whole (rule "consistent cut"). Pure.
+ * Computes the greatest consistent cut for recovery: the latest position in each shard such that every cross-shard
+ * transaction is kept or dropped as a whole (rule "consistent cut"). The functions do no I/O.
  */
 import { ADVICE_FOR_DIRECTORIES } from './damage.ts';
 import type { ScanResult } from './scan.ts';
@@ -9,8 +9,9 @@ import type { ScanResult } from './scan.ts';
 export class LostDurableDataError extends Error {}
 
 /**
- * Returns the cut of each shard. Repeats: if a kept part belongs to a transaction whose end another shard lacks, cuts
- * before that part. It cuts only where a transaction forces it, so the result is the greatest consistent cut.
+ * Returns the position at which each shard must be truncated. It iterates to a fixed point: if a kept part belongs to a
+ * transaction that extends past another shard's cut, the shard is cut before that part. Since it cuts only where a
+ * transaction forces it, the result is the greatest consistent cut.
  */
 export function greatestCut(scans: readonly ScanResult[]): number[] {
   const cut = scans.map((scan) => scan.end);
@@ -48,7 +49,10 @@ export function checkSafe(scans: readonly ScanResult[], cut: readonly number[]):
   }
 }
 
-/** Names the files that lack data, if a shard's own files are complete but its cut follows from their links. */
+/**
+ * Returns a sentence that lists the files with missing data if `shard` is cut only because of its links to other
+ * shards, otherwise ''.
+ */
 function causeText(scans: readonly ScanResult[], cut: readonly number[], shard: number): string {
   if (cut[shard] === scans[shard].end) return '';
   const paths = new Set<string>();

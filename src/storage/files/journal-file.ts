@@ -1,8 +1,8 @@
 /**
- * Creates journal files: increments, which records are appended to, and bases, which hold a state as records.
+ * Creates journal files: increments, to which records are appended, and bases, which store a shard's state as records.
  *
- * Invariant 1: files that these functions return are on stable storage, content and name, unless the comment says
- *              otherwise. So a manifest may name them.
+ * Invariant 1: unless a function's comment says otherwise, the content and directory entry of the file that it returns
+ * are on stable storage, so a manifest may list the file.
  */
 import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
@@ -12,7 +12,7 @@ import { type FileLine, formatFileLine, MAX_FILE_LINE_BYTES, parseFileLine } fro
 import { baseFileName, incrementFileName, type ManifestFile } from './aof-manifest.ts';
 import { fileRightsIn } from './data-set-rights.ts';
 
-/** Which file to create. `start` is the position of its first record. */
+/** Describes a file to create. `start` is the position of its first record. */
 export interface FileOrder {
   files: Files;
   directory: string;
@@ -31,14 +31,14 @@ export interface NewFile {
   file: ManifestFile;
 }
 
-/** Creates an increment. Replaces one of the same name, which no manifest can name. */
+/** Creates an increment. An existing file with the same name is replaced; no manifest can be listing it. */
 export function createIncrement(order: FileOrder): NewFile {
   return createFile(order, incrementFileName(order.prefix, order.sequence));
 }
 
 /**
- * Creates the empty file of an increment whose first position is not known yet. Returns the descriptor. The caller must
- * sync the directory before a manifest names the file.
+ * Creates the empty file of an increment whose first position is not known yet. Returns its file descriptor. The caller
+ * must sync the directory before a manifest lists the file.
  */
 export function prepareIncrement({
   files,
@@ -64,8 +64,9 @@ export function beginIncrement(
 }
 
 /**
- * Raises the format in the first line of an increment before batches are appended. An older version then refuses the
- * file, instead of cutting the new batches off as a torn tail. The line keeps its length. Does not sync.
+ * Rewrites the first line of an increment with the current format version, before new batches are appended. An older
+ * version then rejects the file, instead of truncating the new batches as a torn tail. The length of the line does not
+ * change. Does not sync.
  */
 export function upgradeFileLine(files: Files, fd: number): void {
   const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
@@ -75,7 +76,10 @@ export function upgradeFileLine(files: Files, fd: number): void {
   if (!line.equals(head.subarray(0, parsed.bytes))) writeAllParts(files, fd, [line], 0);
 }
 
-/** Returns the first line of a journal file, or null if it is not that of one. Throws system errors. */
+/**
+ * Returns the parsed first line of a journal file, or null if the file does not start with such a line. Throws system
+ * errors.
+ */
 export function readFileLine(files: Files, path: string): FileLine | null {
   const fd = files.open(path, OPEN.read);
   try {
@@ -110,11 +114,12 @@ export function createBaseMemory(): JournalMemory {
 }
 
 /**
- * Writes a base: the records of a state, through a private journal, so that its batches are checked like all others. An
- * empty batch marks its end; a base without it is damaged.
+ * Writes a base file: a shard's state as records. The records pass through a private journal, so their batches get the
+ * same headers and checksums as in an increment. An empty batch marks the end of the file; a base without it is
+ * corrupt.
  */
 export class BaseWriter {
-  /** Takes the records. Call `next` after each. */
+  /** The journal to append the records to. Call `next` after each record. */
   readonly journal: Journal;
   private readonly files: Files;
   private readonly made: NewFile;
@@ -130,7 +135,7 @@ export class BaseWriter {
     this.journal.begin(0);
   }
 
-  /** Ends a record. Throws if the disk refuses. */
+  /** Completes the current record and starts the next. Throws on a disk error. */
   next(): void {
     this.journal.publish();
     if (this.journal.backlogFull()) this.drain();

@@ -1,4 +1,7 @@
-/** Reads a file of records of any Redis server without running them, and finds the end of the last whole one. */
+/**
+ * Parses an AOF file from any Redis version without executing its records, and finds the end of the last complete
+ * record.
+ */
 import { type Files, OPEN } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { DamageError, UnknownDataError } from './damage.ts';
@@ -6,20 +9,20 @@ import { replaySteps, TornRecordError } from './replay.ts';
 
 export interface RecordsSurveyed {
   records: number;
-  /** The setting `databases` that they need. */
+  /** The minimum value of the `databases` setting that the records need. */
   databases: number;
-  /** The end of the last whole record or transaction (MULTI … EXEC). */
+  /** The offset after the last complete record or transaction (MULTI … EXEC). */
   wholeTo: number;
   /** The size of the file. Bytes after `wholeTo` are a torn write. */
   size: number;
-  /** Damage other than a torn write, or null if there is none. */
+  /** The error for corruption other than a torn write, or null if there is none. */
   damage: DamageError | null;
 }
 
 /** Throws DamageError if the record cannot be loaded. */
 export type RecordValidator = (path: string, offset: number, args: Args) => void;
 
-/** Returns the error for damage in an append-only file of Redis. */
+/** Creates the error for corruption in an AOF file written by Redis. */
 export function damagedRecords(path: string, offset: number, errorText: string): DamageError {
   const advice = `Use a backup, or cut off everything from this byte on: truncate -s ${offset} ${path}`;
   return new DamageError(path, offset, `Bad file format reading the append only file: ${errorText}`, advice);
@@ -48,7 +51,7 @@ export function* surveyRecords(
       return true;
     },
     bracket: (opens: boolean, offset: number) => {
-      // Redis logs a second MULTI, or an EXEC alone, as a failed record, and goes on.
+      // A nested MULTI or an unmatched EXEC is not corruption: Redis logs it as a failed record and continues.
       if (!opens) openedAt = -1;
       else if (openedAt < 0) openedAt = offset;
     },

@@ -1,15 +1,16 @@
 /**
- * Recovery of a data set: scans all shards, computes the greatest consistent cut, cuts the files there and opens them
+ * Recovers a data set: scans all shards, computes the greatest consistent cut, truncates the files there and opens them
  * for appending.
  *
- * After a crash at any point the next recovery computes the same cut (rule "consistent cut"), because of this order:
- *   0 commit log          what a loss of power has taken from the files is put back (commit-log-file.ts)
- *   1 scan, cut, checks   nothing is changed; if the start is refused, the files are as after step 0
- *   2 truncate and sync   file by file, the last one of a shard first. What is cut off belongs to no kept transaction.
- *                         The increment before the last one is synced too, because an interrupted rewrite may not have
- *                         done so
+ * The order of the steps ensures that, after a crash at any point, the next recovery computes the same cut
+ * (rule "consistent cut"):
+ *   0 commit log          restores bytes that the files lost in a power failure (commit-log-file.ts)
+ *   1 scan, cut, checks   modifies nothing; if startup is aborted, the files are as after step 0
+ *   2 truncate and sync   file by file, each shard's last file first. The removed bytes belong to no kept
+ *                         transaction. The previous increment is synced as well, because an interrupted rewrite
+ *                         may not have synced it
  *   3 replay              by the caller (replay.ts), each shard on any thread
- *   4 append              after step 2 is done for all shards
+ *   4 append              only after step 2 has finished for all shards
  */
 import { type Files, OPEN } from '../../env/files.ts';
 import type { JournalStart, Policy } from '../journal/journal-memory.ts';
@@ -21,42 +22,48 @@ import { beginIncrement, upgradeFileLine } from './journal-file.ts';
 import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
 
 export interface RecoveryOptions {
-  /** The setting aof-load-truncated. If true, a torn tail is cut off; otherwise it is refused. */
+  /** The aof-load-truncated setting. If true, a torn tail is truncated; otherwise recovery throws TruncatedError. */
   loadTruncated: boolean;
-  /** Takes a line for the operator. */
+  /** Logs a warning for the operator. */
   warn: (text: string) => void;
 }
 
-/** A shard after step 2. Can be posted to another thread. */
+/** A shard whose files have been truncated and synced (step 2). Can be posted to another thread. */
 export interface RecoveredShard {
   shard: number;
   /** Files to replay in order, each up to byte `end`. */
   files: { path: string; end: number }[];
   position: number;
-  /** The last file, open for appending. */
+  /** The descriptor of the last file, open for appending. */
   fd: number;
   fileBytes: number;
   salt: number;
 }
 
-/** Thrown if bytes would have to be cut off, but aof-load-truncated forbids it. */
+/** Thrown if a file would have to be truncated, but aof-load-truncated is `no`. */
 export class TruncatedError extends Error {}
 
-/** Runs step 0. Throws DamageError and system errors. */
+/**
+ * Restores missing bytes from the commit log (step 0), and warns if there were any. Throws DamageError and system
+ * errors.
+ */
 export function completeShards(location: DataSetLocation, dataSet: DataSet, warn: (text: string) => void): void {
   const bytes = applyCommitLog(location, dataSet);
   if (bytes > 0) warn(`The journal files lacked ${bytes} bytes, which were restored from ${commitLogPath(location)}`);
 }
 
-/** Runs steps 0 to 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
+/**
+ * Applies the commit log, then scans, truncates and syncs all shards (steps 0 to 2). Throws DamageError,
+ * LostDurableDataError, TruncatedError and system errors.
+ */
 export function recoverShards(location: DataSetLocation, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
   completeShards(location, dataSet, options.warn);
   return cutShards(location, scanAll(location, dataSet), options);
 }
 
 /**
- * Runs only step 1: returns for each shard the files that a start would replay, and changes nothing. Throws like
- * recoverShards.
+ * Returns, for each shard, the file ranges that startup would replay, without modifying anything (step 1 only). Throws
+ * the same errors as recoverShards.
  */
 export function filesToReplay(location: DataSetLocation, dataSet: DataSet): RecoveredShard['files'][] {
   const scans = scanAll(location, dataSet);
@@ -92,7 +99,10 @@ export function scanOrders(location: DataSetLocation, { shards }: DataSet): File
   }));
 }
 
-/** Runs the rest of recoverShards, after the caller has run step 0 and the scans. */
+/**
+ * Computes the consistent cut from `scans`, then truncates and syncs the files. The caller must have applied the commit
+ * log before scanning.
+ */
 export function cutShards(
   location: DataSetLocation,
   scans: readonly ScanResult[],
@@ -110,7 +120,7 @@ export function cutShards(
   return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));
 }
 
-/** Where a cut is: after byte `end` of a file whose size is `size`. */
+/** The location of a cut: at byte `end` of the file with index `file`, whose current size is `size`. */
 interface CutPosition {
   file: number;
   end: number;
@@ -156,7 +166,8 @@ function applyCut(
   const { end, size } = emptied ? { end: 0, size: scan.fileBytes[lastIndex] } : at;
   if (end < size) files.truncate(fd, end);
   if (lastIndex > 0 && !scan.files[lastIndex - 1].isBase) {
-    // The last file must be empty before the other one is cut, or there would be a gap between them.
+    // The truncation of the last file must be durable before the previous file is truncated. Otherwise a crash could
+    // leave a gap between the two.
     if (emptied) files.syncData(fd);
     settleBefore(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
   }
@@ -183,7 +194,7 @@ function replayEnd(index: number, lastIndex: number, at: CutPosition): number {
   return index === lastIndex ? 0 : Number.POSITIVE_INFINITY;
 }
 
-/** Cuts the increment before the last one to `end` bytes, and syncs it. */
+/** Truncates the second-to-last increment to at most `end` bytes, and syncs it. */
 function settleBefore(files: Files, path: string, end: number): void {
   const fd = files.open(path, OPEN.update);
   if (end < files.size(fd)) files.truncate(fd, end);

@@ -1,8 +1,8 @@
 /**
- * Keeps Redis and Valkey from starting in a directory whose current data they cannot see. They would come up empty, or
- * with the data that Skein once took over. Since version 7 they read
- * `<appenddirname>/<appendfilename>.manifest` at each start, also with `appendonly no`, and at a line that they do not
- * understand they print it and end. The fence is such a line.
+ * Prevents Redis and Valkey from starting in a directory whose current data they cannot read. They would otherwise
+ * start empty, or with the outdated data that Skein once imported. Since version 7 they read
+ * `<appenddirname>/<appendfilename>.manifest` at every start, even with `appendonly no`, and if they cannot parse a
+ * line they print it and exit. The *guard* is such a line.
  */
 import { readWhole, replaceFile } from '../../env/files.ts';
 import { FENCE_MARK, manifestFileName } from './aof-manifest.ts';
@@ -13,7 +13,10 @@ const FENCE =
   `${FENCE_MARK} This directory has data of Skein that Redis and Valkey cannot see. To go back to them, run: skein export --help. ` +
   'To start them without what Skein has written, delete this line, or this file if it has no other line.\n';
 
-/** Makes the fence the first line of Redis's manifest, which is created if there is none. Throws system errors. */
+/**
+ * Inserts the guard as the first line of Redis's manifest, unless it is already there. Creates the manifest if there is
+ * none. Throws system errors.
+ */
 export function fenceOffRedis({ files, parent, directory, prefix }: DataSetLocation): void {
   const name = manifestFileName(prefix);
   const path = `${directory}/${name}`;
@@ -26,7 +29,7 @@ export function fenceOffRedis({ files, parent, directory, prefix }: DataSetLocat
   replaceFile(files, directory, name, Buffer.concat([Buffer.from(FENCE, 'latin1'), content]), fileRightsIn(directory));
 }
 
-/** Returns the content of a manifest as Redis wrote it. */
+/** Returns the content of a manifest without the guard line, that is, as Redis wrote it. */
 export function withoutFence(content: Buffer): Buffer {
   const isFenced = content.toString('latin1', 0, FENCE_MARK.length) === FENCE_MARK;
   return isFenced ? content.subarray(content.indexOf('\n') + 1) : content;

@@ -1,13 +1,13 @@
 /**
- * Finds the data files of a Redis server, and checks whether they are still those that were taken over. They are only
- * read, except that the manifest gets a first line (redis-fence.ts).
+ * Finds the data files of a Redis server, and checks whether they have changed since they were imported. Skein never
+ * modifies them, except that it adds the guard line to the manifest (redis-guard.ts).
  *
  *   <dir>/<appenddirname>/<appendfilename>.manifest     Redis 7: a base (RDB, records, or both) and increments
- *   <dir>/<appendfilename>                              before Redis 7: records, perhaps after an RDB preamble
- *   <dir>/<dbfilename>                                  a snapshot, if there is no append-only file
+ *   <dir>/<appendfilename>                              before Redis 7: records, optionally after an RDB preamble
+ *   <dir>/<dbfilename>                                  an RDB file, used if there is no AOF
  *
- * Invariant 1: a data set beside Redis files has a file `skein.taken-over`, which describes them as they were when it
- *              was created.
+ * Invariant 1: a data set that shares its directory with Redis files contains a file `skein.taken-over`, which
+ * describes those files as they were when the data set was created.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
@@ -16,22 +16,25 @@ import { DamageError } from './damage.ts';
 import type { DataSetLocation } from './data-set.ts';
 import { withoutFence } from './redis-fence.ts';
 
-/** File in the data set's directory. */
+/** The name of the file, in the data set's directory, that describes the imported Redis files. */
 export const TAKEN_OVER = 'skein.taken-over';
 
-/** The size of the part at the end of a file whose checksum shows changes. */
+/** How many bytes at the end of each Redis file are checksummed to detect changes. */
 const TAIL_BYTES = 64 * 1024;
 
 export interface RedisFile {
   path: string;
-  /** Only the last file that Redis appended to may be torn. */
+  /** True for the last file that Redis appended to, which is the only one that may end in a torn write. */
   mayBeTorn: boolean;
-  /** Records may follow RDB data. Expired keys are loaded, because later records may prolong their lives. */
+  /**
+   * True if the file is part of an AOF. Records may then follow its RDB data, and expired keys are loaded, because
+   * later records may extend their TTL.
+   */
   inJournal: boolean;
 }
 
 export interface RedisData {
-  /** The path for the log. */
+  /** The path that identifies this data in log messages. */
   what: string;
   /** The files in loading order. */
   files: RedisFile[];
@@ -51,7 +54,10 @@ export function findRedisSnapshot(files: Files, path: string): RedisData | null 
   return files.exists(path) ? { what: path, files: [{ path, mayBeTorn: false, inJournal: false }] } : null;
 }
 
-/** Returns what Redis has written into the manifest at `path`, or null if there is none, or only the fence. */
+/**
+ * Returns the content of the manifest at `path` without the guard line. Returns null if the manifest does not exist or
+ * contains only the guard.
+ */
 export function linesOfRedis(files: Files, path: string): Buffer | null {
   if (!files.exists(path)) return null;
   const content = readWhole(files, path);
@@ -72,8 +78,8 @@ function filesOf(location: DataSetLocation, path: string): RedisFile[] {
 }
 
 /**
- * Returns the path of a file. An interrupted upgrade of Redis may have named the old single file in the manifest before
- * moving it.
+ * Returns the path of a file that the manifest lists. After an interrupted upgrade to Redis 7, the manifest may list
+ * the old single-file AOF while that file is still in the parent directory.
  */
 function locate({ files, directory, parent, prefix }: DataSetLocation, name: string): string {
   const inside = `${directory}/${name}`;
@@ -82,8 +88,9 @@ function locate({ files, directory, parent, prefix }: DataSetLocation, name: str
 }
 
 /**
- * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end
- * and name of each. Empty if there are none. Moving or copying the files does not change it.
+ * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: the size, tail checksum
+ * and name of each file. The result is empty if there are no such files. Moving or copying the files does not change
+ * it.
  */
 export function describeRedisFiles(location: DataSetLocation): Buffer {
   const { files, directory, prefix } = location;
@@ -113,7 +120,9 @@ function hex(value: number): string {
   return value.toString(16).padStart(8, '0');
 }
 
-/** Returns true if the Redis files beside the data set, if any, are the ones that `skein.taken-over` describes. */
+/**
+ * Returns true if the data set's directory contains no Redis files, or exactly those that `skein.taken-over` describes.
+ */
 export function knowsRedisFiles(location: DataSetLocation): boolean {
   const now = describeRedisFiles(location);
   if (now.length === 0) return true;

@@ -1,6 +1,6 @@
 /**
- * Reads the records of journal files in order and passes them to a callback. Recovery must have checked and cut the
- * files: a record that cannot be parsed is a DamageError.
+ * Reads the records of journal files in order and passes them to a handler. Recovery must already have verified and
+ * truncated the files: a record that cannot be parsed throws DamageError.
  */
 import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../env/files.ts';
@@ -13,18 +13,19 @@ const STAR = 42;
 const LF = 10;
 const MAX_BULK_BYTES = 2 ** 31 - 1;
 const RECORDS_PER_STEP = 16;
-/** The record could not be applied now. */
+/** Returned instead of an offset if the handler could not apply the record now, so it must be retried. */
 const LATER = -100;
 
 export interface ReplayHandler {
   /**
-   * Applies a record, which begins at `offset` of its file. `args` is valid during the call. SELECT, MULTI and EXEC are
-   * not passed on. Returns false if it cannot be applied now; it is then passed again after a step.
+   * Applies the record that starts at `offset` in its file. `args` is valid only during the call. It is not called for
+   * SELECT, MULTI and EXEC. Returns false if the record cannot be applied now; the replay then yields and passes it
+   * again.
    */
   apply(db: number, args: Args, offset: number): boolean;
   /** Called for MULTI (`opens`) and EXEC. */
   bracket?(opens: boolean, offset: number): void;
-  /** Called with the number of bytes since the last call. */
+  /** Called with the number of bytes processed since the last call. */
   progress(bytes: number): void;
   /** Returns true if each step must end after one record, to slow down loading. */
   singleSteps?(): boolean;
@@ -40,7 +41,7 @@ export interface FileRange {
 /** Thrown if the file ends within the record that begins at `offset`. */
 export class TornRecordError extends DamageError {}
 
-/** Passes the records of the files to `handler`, and yields after every few. */
+/** Passes the records of the files to `handler`, and yields every RECORDS_PER_STEP records. */
 export function* replaySteps(
   files: Files,
   shardFiles: readonly FileRange[],
@@ -65,10 +66,10 @@ class FileReplay {
   private readonly reader = new RequestReader();
   private readonly args = new Args();
   private buf: Buffer;
-  /** The file offset of buf[0], and number of bytes in `buf`. */
+  /** `base` is the file offset of buf[0], and `filled` the number of valid bytes in `buf`. */
   private base = 0;
   private filled = 0;
-  /** The file offset up to which the handler's `progress` was called. */
+  /** The file offset up to which progress has been reported to the handler. */
   private reported = 0;
   private db = 0;
 
@@ -106,7 +107,10 @@ class FileReplay {
     }
   }
 
-  /** Moves the rest from `at` on to the front, and reads until there are `needed` bytes. Returns false at the end. */
+  /**
+   * Moves the unread bytes from `at` on to the front of the buffer, and reads until it contains at least `needed`
+   * bytes. Returns false at the end of the file.
+   */
   private refill(at: number, needed: number): boolean {
     const left = this.filled - at;
     this.report(at);

@@ -1,6 +1,6 @@
 /**
- * Writes a snapshot as one RESTORE command per key. Under the latch it only notes where entries begin; `flushIfLarge`
- * does the work.
+ * Writes a snapshot as one RESTORE command per key. While the latch is held it only records where RDB entries begin;
+ * `flushIfLarge` converts them to commands afterwards.
  */
 
 import { joinBuffers } from '../../../native-free-shm/system-room.ts';
@@ -13,7 +13,7 @@ import type { RdbSink } from './rdb/rdb-output.ts';
 import type { SnapshotOutput } from './snapshot-writer.ts';
 
 const PIECE_BYTES = 64 * 1024;
-/** A command must stay well below the 2 GiB that a server can parse. */
+/** The largest entry that is converted. A command must stay well below the 2 GiB that a server can parse. */
 const MAX_ENTRY_BYTES = 2 ** 30;
 
 /** Thrown if an entry is too large for one RESTORE command (1 GiB). */
@@ -28,7 +28,7 @@ export class RestoreOutput implements SnapshotOutput {
   private readonly frames = new ReplyWriter();
   /** Positions in `out` at which an entry ends. */
   private ends: number[] = [];
-  /** The bytes of the unfinished entry that have left `out`. */
+  /** Chunks of the unfinished entry that have already been moved out of `out`. */
   private pieces: Buffer[] = [];
   private pieceBytes = 0;
 
@@ -37,7 +37,7 @@ export class RestoreOutput implements SnapshotOutput {
     this.out.packs = packs;
   }
 
-  /** Does nothing, because keys that are split by slot are all in database 0. */
+  /** Does nothing, because in a server whose keys are split by slot all keys are in database 0. */
   selectDb(): void {}
 
   beginEntry(): void {
@@ -92,7 +92,7 @@ export class RestoreOutput implements SnapshotOutput {
     let expiry = 0;
     let type = reader.byte();
     for (; ; type = reader.byte()) {
-      // For RESTORE, 0 means no expiry time.
+      // The time is at least 1, because RESTORE interprets 0 as "no expiry".
       if (type === RDB_OPCODE.expireTimeMs) expiry = Math.max(reader.millis(), 1);
       else if (type === RDB_OPCODE.idle) options.push('IDLETIME', String(reader.length()));
       else if (type === RDB_OPCODE.freq) options.push('FREQ', String(reader.byte()));

@@ -1,16 +1,17 @@
 /**
- * Checks the journal files of a shard without knowing any command: are they whole, where do they end, and which
- * transactions over several shards are after the last recorded durable position? Depends only on the bytes, so shards
- * can be scanned in any order on any thread.
+ * Verifies the journal files of a shard without interpreting any command. It determines whether the files are intact,
+ * where they end, and which cross-shard transactions follow the last recorded durable position. The result depends only
+ * on the file contents, so shards can be scanned in any order on any thread.
  *
- * The position and the checksum of every batch are checked. A batch that fails is
- *   damage     in any file but the last two, or if a valid batch follows, or before a recorded durable position  ⇒ DamageError
- *   torn tail  at the end of the last file, as a crash during a write leaves it                                  ⇒ the scan ends there
- * Nothing is changed in either case. Two more cases are torn tails, if no recorded durable position is after them:
- *   - A power loss may keep later pages of unsynced bytes and lose earlier ones. So valid batches may follow a batch
- *     with a lost page, which shows as a sector of zeros.
- *   - If a rewrite has just begun the last increment, the one before it may not be synced yet and lack its end, or
- *     everything. The last increment is then ignored.
+ * The position and checksum of every batch are verified. An invalid batch is one of:
+ *   corruption  in any file but the last two, before a valid batch, or before a recorded durable position ⇒ DamageError
+ *   torn tail   at the end of the last file, as left by a crash during a write ⇒ the scan ends there
+ * The scan never modifies a file. Two more cases count as torn tails, provided that no recorded durable position
+ * follows them:
+ * - A power loss may persist later pages of unsynced data and lose earlier ones. Valid batches may therefore follow a
+ *   batch with a lost page, which reads as a sector of zeros.
+ * - If a rewrite has just started the last increment, the previous increment may not have been synced yet, and may lack
+ *   its end or all its content. The last increment is then ignored.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN } from '../../env/files.ts';
@@ -31,41 +32,43 @@ export interface ShardFile {
   isBase: boolean;
 }
 
-/** A batch with parts of cross-shard transactions, after the shard's recorded durable position. */
+/** A batch that contains parts of cross-shard transactions and is after the shard's recorded durable position. */
 export interface ScannedPart {
   start: number;
-  /** The index of its file, and offset of its batch there. */
+  /** The index of the file that contains the batch, and the batch's offset in that file. */
   file: number;
   offset: number;
-  /** The positions that journals must reach for the batch to be kept: shard, end, shard, end … */
+  /**
+   * The positions that the journals must reach for the batch to be kept, as a flat list [shard, end, shard, end, …].
+   */
   ends: number[];
 }
 
-/** Result for a shard. Can be posted to another thread. */
+/** The result of scanning one shard. Can be posted to another thread. */
 export interface ScanResult {
   shard: number;
   files: ShardFile[];
-  /** The position after the last whole batch; its file and the offset there. */
+  /** The position after the last valid batch, and the file index and byte offset that correspond to it. */
   end: number;
   endFile: number;
   endOffset: number;
   salt: number;
   /** The greatest durable position that the files record. */
   safe: number;
-  /** The position in each shard up to which transactions before `safe` reach. */
+  /** For each shard, the position that it must reach because a transaction before `safe` ends there. */
   required: number[];
   /** The transaction parts after `safe`, in ascending order. */
   parts: ScannedPart[];
-  /** Bytes after `endOffset` in that file. */
+  /** The number of invalid bytes after `endOffset` in the file `endFile`. */
   tornBytes: number;
-  /** Size of each file; 0 for an RDB file. */
+  /** The size of each file in bytes, or 0 for an RDB file. */
   fileBytes: number[];
   /** True if the last file has no first line yet. */
   unbegun: boolean;
 }
 
 /**
- * Scans the files of a shard. `shardFiles` has the base, if there is one, then the increments in order. Throws
+ * Scans the files of a shard. `shardFiles` lists the base, if there is one, then the increments in order. Throws
  * DamageError and system errors.
  */
 export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, shards: number): ScanResult {
@@ -119,7 +122,7 @@ class FileScan {
   /** True if the end of this file may be torn. */
   private readonly mayBeTorn: boolean;
   private salt = 0;
-  /** The position and offset after the last whole batch. */
+  /** The journal position and the file offset after the last valid batch. */
   private position = 0;
   private offset = 0;
   private sealed = false;
@@ -140,7 +143,7 @@ class FileScan {
     this.firstLine();
     if (this.isLast) result.salt = this.salt;
     if (result.unbegun) {
-      // With torn bytes, the data ends at the tear in the file before this one.
+      // If the previous file has a torn tail, the data ends there instead of in this file.
       if (result.tornBytes === 0) this.endsHere();
       return;
     }
@@ -165,8 +168,8 @@ class FileScan {
   }
 
   /**
-   * Ignores this file because the one before it lacks records. Throws if a durable position shows that the records were
-   * on disk.
+   * Ignores this file because the end of the previous file is missing. Throws DamageError if a crash cannot explain the
+   * mismatch, for example if a recorded durable position proves that the missing records were synced.
    */
   private drop(): void {
     const { result } = this;
@@ -206,8 +209,8 @@ class FileScan {
   }
 
   /**
-   * Returns true if the file was named, but nothing of it reached the disk, not even its first line. Then no record in
-   * it was durable.
+   * Returns true if the manifest lists the file, but not even its first line reached the disk. No record in it can have
+   * been durable then.
    */
   private isUnbegun(): boolean {
     const { size } = this.window;
@@ -215,7 +218,9 @@ class FileScan {
     return head.every((byte) => byte === 0) || (size < MAX_FILE_LINE_BYTES && !head.includes('\n'));
   }
 
-  /** Checks the batch at `offset`. Returns false at a torn tail. */
+  /**
+   * Verifies and consumes the batch at `offset`. Returns false at a torn tail, and throws DamageError for corruption.
+   */
   private batch(): boolean {
     const header = parseHeader(this.window.view(this.offset, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
     const errorText = this.errorOf(header);
@@ -273,7 +278,8 @@ class FileScan {
   }
 
   /**
-   * Raises `safe`. Transactions before a durable position are whole in every shard. Only how far they reach is kept.
+   * Advances `safe`, and folds the parts before it into `required`. Transactions before a durable position must be
+   * complete in every shard, so only their end positions are needed.
    */
   private raiseSafe(safe: number): void {
     const { result } = this;
@@ -296,8 +302,8 @@ class FileScan {
   }
 
   /**
-   * Looks for valid batches from `offset` on. Returns where the first one is (-1 if none), and the greatest durable
-   * position they record.
+   * Searches for valid batches from `offset` on. Returns the offset of the first one (-1 if there is none), and the
+   * greatest durable position recorded so far or in those batches.
    */
   private behind(offset: number): { firstValid: number; safe: number } {
     let firstValid = -1;
@@ -327,7 +333,8 @@ class FileScan {
 
   private hasLostSector(from: number, to: number): boolean {
     const next = Math.ceil(from / SECTOR_BYTES) * SECTOR_BYTES;
-    // The bytes before `from` in the same sector were synced earlier, or have come from the commit log.
+    // Only the rest of the first sector must be zero, because its bytes before `from` were synced earlier or restored
+    // from the commit log.
     if (next > from && next <= to && this.window.view(from, next - from).every((byte) => byte === 0)) return true;
     for (let at = next; at + SECTOR_BYTES <= to; at += SECTOR_BYTES)
       if (this.window.view(at, SECTOR_BYTES).equals(ZEROS)) return true;

@@ -1,10 +1,10 @@
 /**
- * Writes the keys of shards as they were at the cut of a snapshot, while the server goes on. Walks each shard through
- * its snapshot copy in slices of 50 µs under the latch, and passes the bytes on between them.
+ * Writes the keys of shards as they were at the snapshot point, while the server keeps running. It traverses each
+ * shard's copy-on-write view in time slices of 50 µs under the latch, and passes the output to the sink between slices.
  *
- * Invariant 1: while the latch is held nothing is passed to the sink, and nothing waits.
- * Invariant 2: entries that the walk returns, and all handles in them, belong to the snapshot and stay valid between
- *              slices.
+ * Invariant 1: while the latch is held, nothing is passed to the sink and nothing blocks.
+ * Invariant 2: entries returned by the traversal, and all handles in them, belong to the snapshot and stay valid
+ * between slices.
  */
 
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
@@ -20,12 +20,12 @@ import type { RdbOutput } from './rdb/rdb-output.ts';
 const SLICE_MS = 0.05;
 const SPIN_MICROS = 20;
 const ELEMENTS_PER_CLOCK_READ = 16;
-/** How many buckets of old bytes are freed under one hold of the latch. */
+/** How many buckets of the copy-on-write store are freed per latch acquisition. */
 const BUCKETS_PER_RELEASE = 32;
-/** Longer strings are written from shared memory without a copy. */
+/** Strings longer than this are written directly from shared memory, without being copied. */
 const COPIED_BYTES = 64 * 1024;
 
-/** A shard at the cut. */
+/** A shard and its state at the snapshot point. */
 export interface SnapshotShard {
   keyspace: Keyspace;
   latch: Latch;
@@ -36,45 +36,45 @@ export interface SnapshotShard {
   expiries: readonly number[];
 }
 
-/** A file, or commands (restore-output.ts). */
+/** The destination of a snapshot: an RDB file (rdb-output.ts), or RESTORE commands (restore-output.ts). */
 export interface SnapshotOutput
   extends Pick<RdbOutput, 'out' | 'dialect' | 'selectDb' | 'flushIfLarge' | 'longString' | 'end'> {
   beginEntry?(): void;
 }
 
-/** Decides how fast a snapshot is written. */
+/** Throttles the writing of a snapshot. */
 export interface SnapshotPace {
   uptimeMs(): number;
-  /** Sleeps while a latch is busy. */
+  /** Sleeps briefly. Called between attempts to acquire a busy latch. */
   nap(): void;
   /**
    * Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end
    * the snapshot.
    */
   afterSlice(keys: number): void;
-  /** Returns true if every key is followed by a delay. Then a slice is one key. */
+  /** Returns true if a delay follows every key (rdb-key-save-delay). Each slice then writes only one key. */
   isSlow(): boolean;
 }
 
-/** Thrown if the snapshot was ended on request. */
+/** Thrown if the snapshot was stopped on request. */
 export class SnapshotStopped extends Error {}
 
-/** Thrown if the old bytes of a shard could not be kept. */
+/** Thrown if a shard ran out of memory for copy-on-write data, so its state at the snapshot point is lost. */
 export class SnapshotOutOfMemory extends Error {
   constructor() {
     super('Out of memory for the old bytes of keys that change during the snapshot');
   }
 }
 
-/** How the usage bits of entries are saved (key-usage.ts). */
+/** Parameters for saving the LRU or LFU data of entries (key-usage.ts). */
 export interface SavedUsage {
-  /** True under an LFU policy: the bits have a frequency, not a time. */
+  /** True under an LFU policy, where the usage bits store a frequency instead of an access time. */
   isFrequency: boolean;
-  /** Usage bits of a key that is used now. */
+  /** The usage bits that a key accessed now would have. */
   now: number;
 }
 
-/** Returns true if the key buf[start, end) of database `db` is left out. */
+/** Returns true if the key buf[start, end) in database `db` must be omitted from the snapshot. */
 type LeavesOut = (db: number, buf: Buffer, start: number, end: number) => boolean;
 
 /** Outcome of a slice. */
@@ -84,11 +84,11 @@ const SLICE = { more: 0, done: 1, longString: 2 } as const;
 export class SnapshotWriter {
   /** Keys written so far. */
   keys = 0;
-  /** Memory that the snapshot copies of all shards took. */
+  /** The total copy-on-write memory, in bytes, that the shards written so far had used. */
   keptBytes = 0;
   /** The longest slice in ms. */
   longestSliceMs = 0;
-  /** The keys among them that were written without data that the output's dialect lacks. */
+  /** The number of written keys that lost some data because the output's dialect cannot represent it. */
   lossyKeys = 0;
   private readonly output: SnapshotOutput;
   private readonly pace: SnapshotPace;
@@ -98,7 +98,7 @@ export class SnapshotWriter {
   private db = 0;
   private walk!: TableWalk;
   private value!: RdbValueWriter;
-  /** True while a value is half written. */
+  /** True while a value is only partly written. */
   private inValue = false;
 
   constructor(output: SnapshotOutput, pace: SnapshotPace, leavesOut: LeavesOut, usage: SavedUsage | null = null) {
@@ -108,7 +108,7 @@ export class SnapshotWriter {
     this.usage = usage;
   }
 
-  /** Writes all databases of a shard. Releases its snapshot copy, also if the sink or the pace throws. */
+  /** Writes all databases of a shard. Releases the shard's snapshot, even if the sink or the pace throws. */
   writeShard(shard: SnapshotShard): void {
     const { arena } = shard.keyspace;
     const view = new SnapshotView(arena, shard.snapshot);
@@ -146,7 +146,10 @@ export class SnapshotWriter {
     }
   }
 
-  /** Takes the latch. Throws SnapshotOutOfMemory instead if the shard no longer has the data of the snapshot. */
+  /**
+   * Acquires the shard's latch. Throws SnapshotOutOfMemory, without holding the latch, if the shard has discarded its
+   * copy-on-write data.
+   */
   private enterShard(): void {
     const { latch, snapshot } = this.shard;
     take(latch, this.pace);
@@ -223,7 +226,7 @@ function take(latch: Latch, pace: SnapshotPace): void {
   while (!latch.acquireSpin(SPIN_MICROS)) pace.nap();
 }
 
-/** Ends the snapshot of a shard and frees the old bytes that it kept. */
+/** Ends the snapshot of a shard and frees its copy-on-write data, in short latch acquisitions. */
 export function releaseSnapshot(
   { latch, snapshot }: Pick<SnapshotShard, 'latch' | 'snapshot'>,
   pace: SnapshotPace,

@@ -1,9 +1,9 @@
 /**
- * Collects strings from a file and stores them in a shard together, after prefetching the memory that their
- * look-ups need. The caller has the latch.
+ * Collects string keys read from a file and inserts them into a shard as a batch, after prefetching the memory that
+ * their lookups need. The caller must hold the shard's latch.
  *
- * Invariant 1: only offsets and integers are kept here. The bytes of keys and values must stay in the buffer until
- *              `put`.
+ * Invariant 1: the batch stores only offsets and integers. The bytes of keys and values must stay in the caller's
+ * buffer until `put`.
  */
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { writeInteger } from '../../resp/numbers.ts';
@@ -18,7 +18,7 @@ const VALUE_END = 3;
 const HASH = 4;
 const WORDS = 5;
 const NUMBER_BYTES = 16;
-/** Space for entry headers, rounding and growth of the table. */
+/** Extra memory reserved per batch for entry headers, size-class rounding and hash table growth. */
 const SLACK_BYTES = 1 << 20;
 
 export const PUT = { ok: 0, twice: 1, outOfMemory: 2 } as const;
@@ -28,7 +28,7 @@ export class StringBatch {
   private readonly ks: Keyspace;
   private readonly hasher: HalfSipHash;
   private readonly words = new Int32Array(ENTRIES * WORDS);
-  /** Texts of integer values. */
+  /** The decimal representations of the integer values in the batch. */
   private readonly numbers = Buffer.alloc(ENTRIES * NUMBER_BYTES);
   private readonly expiries = new Float64Array(ENTRIES);
   private readonly prefetcher = new Prefetcher(ENTRIES);
@@ -40,7 +40,10 @@ export class StringBatch {
     this.hasher = hasher;
   }
 
-  /** Adds a string. Returns true if the batch is full; then `put` must follow. `expiry` is unix ms or NO_EXPIRY. */
+  /**
+   * Adds a string key. Returns true if the batch is now full, in which case the caller must call `put`. `expiry` is in
+   * Unix ms, or NO_EXPIRY.
+   */
   add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number, expiry: number): boolean {
     const { words, count } = this;
     const at = count * WORDS;
@@ -58,7 +61,7 @@ export class StringBatch {
   addNumber(keyStart: number, keyEnd: number, value: number, expiry: number): boolean {
     const start = this.count * NUMBER_BYTES;
     const end = writeInteger(this.numbers, start, value);
-    // A negative start is an offset in `numbers`.
+    // A negative start is the bitwise complement of an offset in `numbers`.
     return this.add(keyStart, keyEnd, ~start, ~start + end - start, expiry);
   }
 

@@ -1,28 +1,37 @@
 /**
- * Creates the buckets of hash tables before the keys of a file are loaded, for the number of keys that the file
- * announces. A table that grows during the load would touch every entry again with each doubling, and wait for memory.
+ * Presizes hash tables before the keys of an RDB file are loaded, using the key count that the file announces. A table
+ * that grew during the load would rehash every entry at each doubling, and stall on cache misses.
  *
- * A file may hold the keys of all shards mixed, or of one shard after the other (then each section has its own number),
- * or of some shards, if it was written with another number of shards. So the first keys of a section decide: shards
- * without one of them get no buckets.
+ * A file may contain the keys of all shards interleaved, one shard after another (each section then has its own count),
+ * or only some shards per section, if it was written with a different number of shards. The first keys of a section are
+ * therefore sampled, and only the shards that occur among them are presized.
  */
 import type { Keyspace } from '../keyspace/keyspace.ts';
 
 const KEYS_LOOKED_AT_PER_SHARD = 8;
 const BUCKETS_PER_STEP = 2048;
-/** Smallest entry: type, key length, value length. Limits the memory for a damaged number of keys. */
+/**
+ * The size of the smallest RDB entry (type, key length, value length). It bounds the memory allocated for a corrupt key
+ * count.
+ */
 const MIN_ENTRY_BYTES = 3;
 
-/** Call `expect` for each section, set `met` and call `note` for its keys, and call `step` until it returns false. */
+/**
+ * Call `expect` at the start of each section. For its keys, set `seenShards` and call `record`. Call `step` until it
+ * returns false.
+ */
 export class TablePlan {
-  /** Holds 1 for each shard of which the section has had a key. */
+  /** 1 for each shard that has received a key from the current section. */
   readonly met: Uint8Array;
   private readonly spaces: readonly Keyspace[];
   private readonly owns: (shard: number) => boolean;
   private db = 0;
   private expected = 0;
   private unseen = 0;
-  /** The number of keys each table will have, and the shards whose tables are not ready. */
+  /**
+   * `totals` is the expected number of keys in each shard's table. `pending` lists the shards whose tables still have
+   * to be presized.
+   */
   private readonly totals: number[];
   private pending: number[] = [];
 
@@ -42,7 +51,7 @@ export class TablePlan {
     this.met.fill(0);
   }
 
-  /** Counts keys of the section. */
+  /** Counts `keys` more keys of the section. Once enough have been sampled, it schedules the presizing. */
   record(keys: number): void {
     if (this.unseen > 0 && (this.unseen -= keys) <= 0) this.share();
   }
@@ -57,7 +66,9 @@ export class TablePlan {
     }
   }
 
-  /** Creates some buckets, under the latches. Returns true if it must be called again. */
+  /**
+   * Allocates a bounded number of buckets. The caller must hold the latches. Returns true if it must be called again.
+   */
   step(): boolean {
     if (this.pending.length === 0) return false;
     const shard = this.pending[this.pending.length - 1];

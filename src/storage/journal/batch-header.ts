@@ -1,16 +1,16 @@
 /**
- * The line before every batch of records in a journal file (docs/internals/formats.md). Redis skips lines that begin
- * with #.
+ * The header line that precedes every batch of records in a journal file (docs/internals/formats.md). Redis ignores
+ * lines that begin with #.
  *
  *   #SKEIN <shard> <end> <bytes> <safe> <link|-> <crc>\r\n
  *
- * `end`    position behind the batch
- * `bytes`  record bytes that follow the line
- * `safe`   durable position of the shard when the batch was written
- * `link`   `<shard>:<end>` of the next batch of the same joint flush (joint-flush.ts), or `-` if written alone.
- *          Format 1 had a number here, `mark`: the offset of the mark lines of one transaction
- * `crc`    CRC-32 as 8 lower-case digits: of the line up to the blank before it, then of the record bytes, seeded with
- *          the file's salt
+ *   end     the position after the batch
+ *   bytes   the number of record bytes that follow the line
+ *   safe    the shard's durable position when the batch was written
+ *   link    `<shard>:<end>` of the next batch of the same joint flush (joint-flush.ts), or `-` if written alone.
+ *           Format 1 had a number here, `mark`: the offset of the mark lines of one transaction
+ *   crc     CRC-32 as 8 lower-case hex digits, seeded with the file's salt. It covers the line up to and including
+ *           the space before this field, then the record bytes
  */
 import { crc32 } from 'node:zlib';
 import { writeDecimal, writeHex32 } from './decimal.ts';
@@ -22,9 +22,11 @@ const DASH = 45;
 const COLON = 58;
 const CR = 13;
 const LF = 10;
-/** An upper bound of a header's length: the word, two shards, four numbers of 16 digits, blanks and the checksum. */
+/**
+ * An upper bound for a header's length: the keyword, two shard numbers, four 16-digit numbers, spaces and the checksum.
+ */
 export const MAX_HEADER_BYTES = 128;
-/** The bytes from the blank before the checksum to the end of the line. */
+/** The length of the checksum field and the CRLF after it. */
 export const CRC_FIELD_BYTES = 10;
 
 /** A position in another shard's journal. A batch with a link is valid only if that journal reaches the position. */
@@ -33,7 +35,7 @@ export interface BatchLink {
   readonly end: number;
 }
 
-/** Writes the header up to the blank before its checksum. Returns the index after the blank. */
+/** Writes the header up to and including the space before its checksum. Returns the index after that space. */
 export function writeHeaderFields(
   bytes: Buffer,
   shard: number,
@@ -83,7 +85,10 @@ export interface BatchHeader {
   /** The offset of the mark lines of format 1, or -1 if there are none. */
   mark: number;
   crc: number;
-  /** The length of the line with its line end, and of the part that the checksum covers. */
+  /**
+   * `lineBytes` is the length of the line including CRLF, and `fieldsBytes` the length of the prefix that the checksum
+   * covers.
+   */
   lineBytes: number;
   fieldsBytes: number;
 }
@@ -92,8 +97,8 @@ const HEADER_SHAPE =
   /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (?:-|(\d{1,16})|(\d{1,4}):(\d{1,16})) ([0-9a-f]{8})\r\n/;
 
 /**
- * Parses the header at `start`. Returns null if the bytes there do not have exactly this form. If the file is long
- * enough, `bytes` must have MAX_HEADER_BYTES from there.
+ * Parses the header at `start`. Returns null if it is malformed. Unless the file ends earlier, `bytes` must contain
+ * MAX_HEADER_BYTES bytes from `start` on.
  */
 export function parseHeader(bytes: Buffer, start: number, limit: number): BatchHeader | null {
   const match = HEADER_SHAPE.exec(bytes.toString('latin1', start, Math.min(limit, start + MAX_HEADER_BYTES)));

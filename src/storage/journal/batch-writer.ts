@@ -1,11 +1,11 @@
 /**
- * Appends batches of records to the file of one shard, in two phases, so that a joint flush can change several files or
- * none.
+ * Appends batches of records to the file of one shard. Writing and committing are separate phases, so that a joint
+ * flush can append to several files atomically.
  *
  *   tryLock ─► set `end` ─► write ─► commit, or rollBack ─► unlock
  *
- * Invariant 1: only the thread with the shard's lock `drain` writes to the file and moves `written`.
- * Invariant 2: the first `fileBytes` bytes of the file are whole batches, and every write begins after them.
+ * Invariant 1: only the thread that holds the shard's `drain` lock writes to the file and advances `written`.
+ * Invariant 2: the first `fileBytes` bytes of the file are complete batches, and every write starts right after them.
  */
 import { crc32 } from 'node:zlib';
 import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
@@ -21,12 +21,15 @@ import {
 } from './batch-header.ts';
 import { GLOBAL, JOURNAL_STATE, type JournalMemory, type JournalWords, releaseWord } from './journal-memory.ts';
 
-/** Smaller batches are copied after their header, which is cheaper than a vectored write. */
+/** Batches up to this size are copied into one buffer with their header, which is cheaper than a vectored write. */
 const SMALL_BATCH_BYTES = 16 * 1024;
-/** The max number of buffers in one system call. The system allows 1024. */
+/** The maximum number of buffers per writev call. The system limit (IOV_MAX) is 1024. */
 const MAX_BUFFERS = 512;
 
-/** The buffer for headers and small batches. It is used only during one call, so the thread's journals share it. */
+/**
+ * The scratch buffer for headers and small batches. It is used only within one call, so all journals of the thread
+ * share it.
+ */
 const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
 const smallMemory = small.buffer;
 
@@ -34,7 +37,7 @@ const smallMemory = small.buffer;
 export class BatchWriter implements BatchLink {
   readonly shard: number;
   readonly words: JournalWords;
-  /** The next batch has the positions [start, end). `tryLock` sets both to the written position. */
+  /** The next batch covers the positions [start, end). `tryLock` sets both to the written position. */
   start = 0;
   end = 0;
   private readonly chain: ChainReader;
@@ -49,12 +52,12 @@ export class BatchWriter implements BatchLink {
     this.bell = new Doorbell(words.i32, GLOBAL.bell);
   }
 
-  /** The system's error number from a failed write until a retry has caught up, else 0. */
+  /** The errno of a failed write, until a retry has written all published records. Otherwise 0. */
   get errno(): number {
     return this.words.i32[this.words.writeError];
   }
 
-  /** Takes the shard's lock `drain`. Returns false if another thread has it. */
+  /** Tries to acquire the shard's `drain` lock. Returns false if another thread holds it. */
   tryLock(): boolean {
     const { words } = this;
     if (Atomics.compareExchange(words.i32, words.drain, 0, 1) !== 0) return false;
@@ -92,7 +95,7 @@ export class BatchWriter implements BatchLink {
   private writeCopy(files: Files, fd: number, fileBytes: number, fieldsEnd: number): void {
     const { i32, salt } = this.words;
     const bytes = this.batchBytes;
-    // The fields lie directly before the records for a moment, so that one call computes the checksum of both.
+    // Temporarily moves the header fields directly in front of the records, so that one crc32 call covers both.
     small.copyWithin(CRC_FIELD_BYTES, 0, fieldsEnd);
     this.chain.copyOut(this.start, this.end, small, fieldsEnd + CRC_FIELD_BYTES);
     const crc = crc32(new Uint8Array(smallMemory, CRC_FIELD_BYTES, bytes - CRC_FIELD_BYTES), i32[salt] >>> 0);
@@ -115,13 +118,14 @@ export class BatchWriter implements BatchLink {
     }
   }
 
-  /** Moves the written position past the batch, which lets replies leave. */
+  /** Advances the written position past the batch, which allows the replies that wait for it to be sent. */
   commit(): void {
     const { words } = this;
     words.f64[words.fileBytes] += this.batchBytes;
     words.f64[words.batches]++;
     words.storeWritten(this.end);
-    // Later records need another flush. Until then only the error holds their replies back (Outbox.mayLeave).
+    // The error is cleared only if no later records are waiting. Those need another flush, and until then only the
+    // error keeps their replies from being sent (Outbox.mayLeave).
     if (this.errno !== 0 && words.loadHead() === this.end) words.i32[words.writeError] = 0;
   }
 
@@ -131,7 +135,8 @@ export class BatchWriter implements BatchLink {
     try {
       files.truncate(i32[fd], f64[fileBytes]);
     } catch {
-      // Recovery cuts the batch off, and the next attempt writes at least as many bytes at the same offset.
+      // The error can be ignored: recovery truncates the batch, and the next attempt overwrites it with at least as
+      // many bytes at the same offset.
     }
   }
 

@@ -1,25 +1,25 @@
 /**
- * The change table of a shard: for each key, a journal position that is not before its last change
+ * The change table of a shard. For each key it gives an upper bound for the journal position of the key's last change
  * (rule "replies wait for their keys").
  *
- *   Float64 words   covered │ floor │ CHANGE_BUCKETS positions, by the low bits of the key's hash
+ *   Float64 words   covered │ floor │ CHANGE_BUCKETS positions, indexed by the low bits of the key's hash
  *
- * The table holds no keys and no databases, so it also answers for keys that are gone. Keys that share an index share
- * the later position. Positions are stored whole: with their low 32 bits, an old change would look new after each 4 GiB
- * of records.
+ * The table stores neither keys nor database numbers, so it also works for deleted keys. Keys that map to the same
+ * bucket share the later position. Positions are stored in full: with only their low 32 bits, an old change would look
+ * recent again after every 4 GiB of records.
  *
  * Invariant 1: only the holder of the shard's latch uses the table.
- * Invariant 2: each record before `covered` ends at or before `floor`, or at or before the positions of all keys that
- *              it changes.
- * Invariant 3: records that were published without the table count as changes of every key. So a thread may stop and
- *              start using the table between any two operations, and code that does not know the table cannot make a
- *              reply leave early.
+ * Invariant 2: each record before `covered` ends at or before `floor`, or at or before the bucket positions of all keys
+ * that it changes.
+ * Invariant 3: records published without updating the table count as changes to every key. A thread may therefore stop
+ * and start using the table between any two operations, and code that ignores the table cannot cause a reply to be sent
+ * too early.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /**
- * The number of positions in a table, a power of two. With 300 changed keys of a shard that are not durable, 1 % of the
- * reads of other keys wait.
+ * The number of buckets in a table, a power of two. If a shard has 300 changed keys that are not durable yet, 1 % of
+ * the reads of other keys wait because of collisions.
  */
 export const CHANGE_BUCKETS = 32 * 1024;
 const BUCKET_MASK = CHANGE_BUCKETS - 1;
@@ -33,7 +33,7 @@ export function createChangeTables(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * TABLE_WORDS * 8);
 }
 
-/** One thread's view of the table of one shard, in the memory that has those of all shards. */
+/** One thread's view of one shard's table, within the shared memory that contains the tables of all shards. */
 export class ChangeTable {
   private readonly words: Float64Array;
 
@@ -42,8 +42,8 @@ export class ChangeTable {
   }
 
   /**
-   * Notes that an operation has published the records [start, end). The caller then names what they change, with
-   * `setKey` or `setAll`.
+   * Registers that an operation has published the records [start, end). The caller must then declare the changed keys
+   * with `setKey` or `setAll`.
    */
   cover(start: number, end: number): void {
     const { words } = this;
@@ -59,12 +59,12 @@ export class ChangeTable {
     this.words[FLOOR] = this.words[COVERED];
   }
 
-  /** Returns the position behind the last record that may have changed every key. `head` is the journal's head. */
+  /** Returns the position after the last record that may have changed every key. `head` is the journal's head. */
   lastChangeOfAll(head: number): number {
     return this.words[COVERED] === head ? this.words[FLOOR] : head;
   }
 
-  /** Returns the position behind the last record that may have changed a key with this hash. */
+  /** Returns the position after the last record that may have changed a key with this hash. */
   lastChange(hash: number, head: number): number {
     return Math.max(this.lastChangeOfAll(head), this.words[FIRST_BUCKET + (hash & BUCKET_MASK)]);
   }

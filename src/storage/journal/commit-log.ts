@@ -1,31 +1,37 @@
 /**
- * The commit log lets a group commit wait for the disk once, however many shards have new records. It gets a copy of
- * the newest bytes of their files, and only it is synced. The files follow once a second or when the log is full; then
- * the log begins at offset 0 again. After a loss of power a start completes the files from it
- * (src/storage/files/commit-log-file.ts).
+ * The commit log lets a group commit use a single fsync, however many shards have new records. The newest bytes of the
+ * shards' files are copied into the log, and only the log is synced. The shards' files are synced once a second or when
+ * the log is full; the log then restarts at offset 0. After a power loss, recovery restores the missing bytes from the
+ * log (src/storage/files/commit-log-file.ts).
  *
- *   entry   | magic | CRC-32 | shard | length | offset in the shard's file, a double | bytes of that file … |     little-endian
+ *   entry (little-endian)   magic │ CRC-32 │ shard │ length │ offset in the shard's file, as a double │ copied bytes
  *
- * The checksum covers everything behind it. It is seeded with the salt of the shard's file, so an entry fits no other
- * file. The log has a fixed size and is overwritten in place, so a sync has no metadata to write.
+ * The checksum covers the rest of the entry. It is seeded with the salt of the shard's file, so an entry cannot match
+ * any other file. The log has a fixed size and is overwritten in place, so an fsync has no metadata to write.
  *
- * Invariant 1: every valid entry is a true copy, also one of an earlier pass. So a reader needs neither an order nor an
- *              end.
+ * Invariant 1: every valid entry is a correct copy, even one from an earlier pass over the log. A reader therefore
+ * needs neither an order of entries nor an end marker.
  * Invariant 2: the bytes of a shard's file before `durableBytes` are on stable storage, in the file or in the log.
- * Invariant 3: only the thread that has GLOBAL.round uses the log.
+ * Invariant 3: only the thread that holds GLOBAL.round uses the log.
  */
 import { crc32 } from 'node:zlib';
 import { errnoOf, type Files, readFully, writeAllParts } from '../../env/files.ts';
 import { GLOBAL, GLOBAL_F64, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
 export const COMMIT_LOG_BYTES = 2 ** 20;
-/** Writing more than this twice takes longer than syncing the files. */
+/**
+ * The largest commit that goes through the log. Writing more than this a second time takes longer than syncing the
+ * shards' files.
+ */
 const MAX_COMMIT_BYTES = 256 * 1024;
-/** The system may have failed to write older bytes and dropped them, which only a sync of their file reports. */
+/**
+ * Bytes older than this are not committed through the log. The kernel may have failed to write them back and discarded
+ * them, which only an fsync of their own file reports.
+ */
 const MAX_AGE_MS = 2000;
 /**
- * Commits of a single shard ask for the log after this many. Its sync writes no metadata, unlike that of a growing
- * file, but a server that seldom syncs would not recover the cost of creating it.
+ * The number of single-shard commits after which a log is requested. Syncing the log is faster than syncing a growing
+ * file because it writes no metadata, but a server that seldom syncs would not recoup the cost of creating it.
  */
 const COMMITS_WITHOUT_LOG = 256;
 
@@ -55,9 +61,9 @@ export class CommitLog {
   }
 
   /**
-   * Copies the files of `shards`, each from its `durableBytes` up to `ends[shard]`, into the log. The caller then syncs
-   * `fd`. Returns false if it has to sync the files instead: there is no log yet, the bytes are too many or too old, or
-   * the copy has failed.
+   * Copies the new bytes of each shard in `shards`, from its `durableBytes` up to `ends[shard]`, from its file into the
+   * log. The caller then syncs `fd`. Returns false if the caller must sync the shards' files instead: there is no log
+   * yet, the bytes are too many or too old, or the copy failed.
    */
   append(shards: readonly number[], ends: Float64Array, monotonicMs: number): boolean {
     const { i32, f64, words } = this;
@@ -86,7 +92,10 @@ export class CommitLog {
     return true;
   }
 
-  /** Makes the entry of one shard at buf[at]. Returns its end. */
+  /**
+   * Builds the log entry of one shard at buf[at], reading the bytes from the shard's file. Returns the index after the
+   * entry.
+   */
   private readEntry(words: JournalWords, end: number, buf: Buffer, at: number): number {
     const { i32, f64 } = words;
     const offset = f64[words.durableBytes];
@@ -105,7 +114,10 @@ export class CommitLog {
     return at + ENTRY.bytes + length;
   }
 
-  /** Lets the next entries overwrite the old ones. All files with entries must have been synced. */
+  /**
+   * Restarts the log at offset 0, so that new entries overwrite the old ones. All files that have entries in the log
+   * must have been synced.
+   */
   rewind(): void {
     this.f64[GLOBAL_F64.commitLogEnd] = 0;
   }

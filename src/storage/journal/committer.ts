@@ -1,19 +1,19 @@
 /**
- * The logic of the journal thread (workers/journal.ts): when group commits are due, and new attempts after failed
- * writes. One object per process.
+ * The logic of the journal thread (workers/journal.ts): schedules group commits, and retries failed writes. There is
+ * one instance per process.
  *
- * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is broken
- *              or, with aof-strict-everysec, slow.
+ * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is failing
+ * or, with aof-strict-everysec, slow.
  */
 import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
 
 const TICK_MS = 1000;
 const RETRY_MS = 100;
-/** The time that a rewrite gets to take all latches before the next periodic group commit. */
+/** How long the next periodic group commit is postponed to give a rewrite time to acquire all latches. */
 const GAP_MS = 250;
 
-/** What the acceptor is sent when the state of the disk changes. */
+/** The message sent to the acceptor when the disk's error state changes. */
 export interface JournalReport {
   /** Bits of JOURNAL_STATE. */
   state: number;
@@ -63,7 +63,7 @@ export class Committer {
     } else if (now >= this.nextRetryMs) {
       this.nextRetryMs = now + RETRY_MS;
       if (this.retryWrites()) this.groupCommit.run(true, false);
-      // Waiting clients get their replies even if writes fail.
+      // Wakes the waiting threads even though the retry failed, so that their clients get replies.
       else this.groupCommit.wakeWaiters();
     }
     this.reportChange();
@@ -71,7 +71,10 @@ export class Committer {
     return Math.max(0, this.nextTickMs - this.deps.clock.uptimeMs());
   }
 
-  /** Writes, syncs and seals all files. No thread may append any more. Returns false if that failed. */
+  /**
+   * Writes, syncs and seals all files at shutdown. No thread may append after this is called. Returns false on a disk
+   * error.
+   */
   finish(): boolean {
     if ((this.state & JOURNAL_STATE.writeFailed) !== 0) this.retryWrites();
     if (this.state === 0 && this.groupCommit.run(true, true)) this.groupCommit.seal();
@@ -95,7 +98,8 @@ export class Committer {
     }
     if (failed) return false;
     Atomics.and(this.i32, GLOBAL.state, ~JOURNAL_STATE.writeFailed);
-    // A write may have failed after its shard was checked above, and the last line has cleared its bit.
+    // Checks again, because a write may have failed after its shard was checked above, and the previous line would then
+    // have cleared its error bit.
     for (const { i32, writeError } of this.groupCommit.words) {
       if (Atomics.load(i32, writeError) === 0) continue;
       Atomics.or(this.i32, GLOBAL.state, JOURNAL_STATE.writeFailed);

@@ -1,8 +1,8 @@
-/** Writes numbers as text into bytes, without making strings. */
+/** Writes numbers as ASCII digits into a byte array, without allocating strings. */
 
 const GROUP = 1e9;
 
-/** Writes `value` (0 … 2^53-1) at `at`. Returns the index behind the last digit. */
+/** Writes `value` (0 … 2^53-1) in decimal at `at`. Returns the index after the last digit. */
 export function writeDecimal(bytes: Uint8Array, at: number, value: number): number {
   if (value < GROUP) return writeSmall(bytes, at, value | 0);
   const high = Math.floor(value / GROUP);
@@ -29,7 +29,7 @@ function writePadded(bytes: Uint8Array, at: number, value: number, digits: numbe
   return at + digits;
 }
 
-/** Writes a 32-bit number as 8 lower-case hexadecimal digits. Returns the index behind them. */
+/** Writes a 32-bit number as 8 lower-case hexadecimal digits. Returns the index after the last digit. */
 export function writeHex32(bytes: Uint8Array, at: number, value: number): number {
   for (let i = 0; i < 8; i++) {
     const digit = (value >>> (28 - 4 * i)) & 15;

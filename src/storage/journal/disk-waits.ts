@@ -1,9 +1,10 @@
 /**
- * Measures waits for the disk, in the journals' shared memory. The log, LATENCY, INFO and the metrics all read these
- * numbers. A running wait is visible to every thread, so a disk that hangs is reported before the system call returns.
+ * Measures the time spent waiting for the disk, in the journals' shared memory. The server log, LATENCY, INFO and the
+ * metrics all read these statistics. A wait in progress is visible to every thread, so a hanging disk is reported
+ * before the system call returns.
  *
- * Durations are differences of a clock in whole ms. Most fast waits measure 0 and update no shared statistic; the few
- * that cross a tick measure 1, so totals are right on average.
+ * Durations are measured with a clock that has a resolution of 1 ms. Most fast waits measure 0 and update no shared
+ * statistic. The few that span a clock tick measure 1, so the totals are correct on average.
  */
 import { type Clock, systemClock } from '../../env/clock.ts';
 import { type Files, systemFiles } from '../../env/files.ts';
@@ -21,19 +22,24 @@ export const DISK_WAIT_CAUSES = [
   'admin',
 ] as const;
 export type DiskWaitCause = (typeof DISK_WAIT_CAUSES)[number];
-/** The causes with one running wait for the whole server. `write` has one per shard. */
+/** The causes for which the whole server tracks at most one wait in progress. `write` tracks one per shard. */
 type ServerWideCause = Exclude<DiskWaitCause, 'write'>;
 
-/** A sync counts as slow from this duration on, even if no client waits. Redis warns at the same delay. */
+/**
+ * An fsync counts as slow if it takes at least this long, even if no client is waiting. Redis warns at the same delay.
+ */
 const DELAYED_SYNC_MS = 2000;
-/** A wait of clients counts as slow from this duration on. */
+/** A wait that delays clients counts as slow if it takes at least this long. */
 const SLOW_WAIT_MS = 100;
-/** Slow waits belong to one burst until none has occurred for this long. */
+/** Consecutive slow waits form a burst, which ends when no slow wait has occurred for this long. */
 const BURST_GAP_MS = 10_000;
 /** The disk counts as slow once a burst adds up to this duration, so a single short spike raises no alarm. */
 const SLOW_BURST_MS = 1000;
 
-/** Each cause has a cache line: these BigInt64 words, and then the Int32 word with the start of the running wait. */
+/**
+ * The layout of each cause's cache line: these BigInt64 words, followed by an Int32 word (START_WORD) with the start
+ * time of the wait in progress.
+ */
 const FIELD = { totalMs: 0, slowWaits: 1, longestMs: 2, peakMs: 3, burstMs: 4, lastSlowEndMs: 5 } as const;
 const START_WORD = 12;
 const CAUSE_WORDS = 16;
@@ -53,7 +59,9 @@ export interface DiskWaitStats {
 const firstWord = (cause: DiskWaitCause): number => GLOBAL.diskWaits + DISK_WAIT_CAUSES.indexOf(cause) * CAUSE_WORDS;
 const slowFromMs = (cause: DiskWaitCause): number => (cause === 'fsync' ? DELAYED_SYNC_MS : SLOW_WAIT_MS);
 
-/** One thread's access to the statistics. No method blocks, and a wait may end on another thread than it began. */
+/**
+ * One thread's access to the statistics. No method blocks, and a wait may be begun on one thread and ended on another.
+ */
 export class DiskWaits {
   private readonly i32: Int32Array;
   private readonly i64: BigInt64Array;
@@ -61,7 +69,10 @@ export class DiskWaits {
   private readonly shards: JournalWords[];
   private readonly clock: Pick<Clock, 'monotonicMs'>;
 
-  /** All threads must use the same clock. An embedded server's clock does not qualify: the program can move it. */
+  /**
+   * All threads must use the same clock. An embedded server's clock is unsuitable, because the application can change
+   * it.
+   */
   constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'> = systemClock) {
     this.i32 = new Int32Array(memory.control);
     this.i64 = new BigInt64Array(memory.control);
@@ -82,7 +93,10 @@ export class DiskWaits {
     if (Atomics.load(this.i32, word) !== 0) this.record(cause, this.ageMs(Atomics.exchange(this.i32, word, 0)));
   }
 
-  /** Runs blocking `work` as a wait. Of overlapping waits with one cause, only the first is measured. */
+  /**
+   * Runs the blocking function `work` and records its duration as a wait. If waits with the same cause overlap, only
+   * the first is measured.
+   */
   measure<T>(cause: ServerWideCause, work: () => T): T {
     const isFirst = this.begin(cause);
     try {
@@ -92,12 +106,15 @@ export class DiskWaits {
     }
   }
 
-  /** Works like `measure` for work that runs in the background. */
+  /** Works like `measure` for asynchronous work: the wait lasts until the promise settles. */
   measureAsync<T>(cause: ServerWideCause, work: Promise<T>): Promise<T> {
     return this.begin(cause) ? work.finally(() => this.end(cause)) : work;
   }
 
-  /** Returns the file system with every sync measured, for work whose CPU time must not count as a wait. */
+  /**
+   * Returns a Files implementation that measures each sync as a wait. Use it for work whose CPU time must not count as
+   * a disk wait.
+   */
   measuredFiles(cause: ServerWideCause): Files {
     return {
       ...systemFiles,
@@ -111,7 +128,9 @@ export class DiskWaits {
     this.i32[shard.writeStart] = this.timestamp();
   }
 
-  /** Ends the write, and the wait of commands for room in the backlog. */
+  /**
+   * Ends the measurement of a write. Also ends the `backlog` wait of commands that were blocked by unwritten records.
+   */
   endWrite(shard: JournalWords): void {
     this.record('write', this.ageMs(this.i32[shard.writeStart]));
     this.i32[shard.writeStart] = 0;
@@ -145,7 +164,7 @@ export class DiskWaits {
    * server's monotonic time, with which the records are stamped.
    */
   syncLagMs(nowMs: number): number {
-    // Only group commits maintain the ages, and a keeper runs none.
+    // Only group commits maintain these timestamps, and none run with a durability provider.
     if (this.feedsKeeper) return 0;
     const synced = this.shards.filter(({ i32, policy }) => i32[policy] >= POLICY.everysec);
     return Math.max(0, ...synced.map((shard) => shard.unsyncedAgeMs(nowMs)));
@@ -156,7 +175,7 @@ export class DiskWaits {
     return Number(Atomics.exchange(this.i64, firstWord(cause) / 2 + FIELD.peakMs, 0n));
   }
 
-  /** Forgets all finished waits, for CONFIG RESETSTAT. */
+  /** Resets the statistics of finished waits, for CONFIG RESETSTAT. */
   reset(): void {
     for (const cause of DISK_WAIT_CAUSES)
       for (const field of Object.values(FIELD)) Atomics.store(this.i64, firstWord(cause) / 2 + field, 0n);

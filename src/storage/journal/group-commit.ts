@@ -1,30 +1,31 @@
 /**
- * A group commit, or *round*: one pass that syncs the journals that need it and moves their durable positions.
+ * A group commit, or *round*, is one pass that syncs the journals that need it and advances their durable positions.
  *
  *   drain the journals ─► capture the written positions ─► fsync ─► store them as durable ─► wake waiting threads
  *
- * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking
- * another thread takes longer than the fsync. One object per thread; GLOBAL.round is the lock.
+ * The journal thread runs rounds. While fsync is fast, a worker whose clients are waiting for a sync also runs rounds
+ * itself, because waking another thread would take longer than the fsync. There is one instance per thread;
+ * GLOBAL.round is the lock.
  *
- * A round syncs the files of shards that have new records since their last sync, if
+ * A round syncs the file of a shard that has new records since its last sync if
  * - the policy is `always`, or
- * - the policy is `everysec`, or a durability rule asks for syncs, and a second has passed, or
+ * - a second has passed, and the policy is `everysec` or a durability rule requires syncs, or
  * - a thread has requested it (requestSyncOf), or
- * - a transaction over several shards has written to the shard since, and some shard needs syncs at all.
+ * - a cross-shard transaction has written to the shard since that sync, and any shard requires syncs.
  *
- * Unless a second has passed, it syncs the commit log instead of these files, if there is one and their new bytes fit
- * (commit-log.ts). A round that syncs files also syncs all those that have entries in the log.
+ * Except in the once-per-second round, it syncs the commit log instead of these files, if there is a log and the new
+ * bytes fit (commit-log.ts). A round that syncs files also syncs every file that has entries in the log.
  *
- * Invariant 1: the positions of a round cut no joint flush. A shard that is left out has been in no joint flush since
- *              its last sync. So after a loss of power, recovery finds a cut that includes all durable positions
- *              (rule "consistent cut").
- * Invariant 2: durable positions move after all syncs of the round have succeeded.
- * Invariant 3: after a failed fsync, no fsync is tried again and no durable position moves
- *              (rule "a failed fsync is final").
- * Invariant 4: a round releases the lock first and takes the set of waiting threads afterwards. A thread that registers
- *              and then finds the lock taken will be woken; if the lock is free, it must request a round
- *              (rule "register, then check again"). After a failed fsync the waiting threads are woken at once, and
- *              find the error in the state.
+ * Invariant 1: the positions captured by a round never split a joint flush. A shard that is skipped has not taken part
+ * in a joint flush since its last sync. So after a power loss, recovery finds a cut that includes all durable positions
+ * (rule "consistent cut").
+ * Invariant 2: durable positions advance only after all syncs of the round have succeeded.
+ * Invariant 3: after a failed fsync, no fsync is retried and no durable position advances
+ * (rule "a failed fsync is final").
+ * Invariant 4: a round first releases the lock and then reads the set of waiting threads. A thread that registers and
+ * then finds the lock held will therefore be woken; if it finds the lock free, it must request a round
+ * (rule "register, then check again"). After a failed fsync the waiting threads are woken immediately, and find the
+ * error in the state word.
  */
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
@@ -35,7 +36,10 @@ import { JournalControl } from './journal-control.ts';
 import { GLOBAL, JOURNAL_STATE, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
 import { SyncLanes } from './sync-lanes.ts';
 
-/** Workers leave rounds to the journal thread if syncs take longer, because their clients would wait. */
+/**
+ * If the last fsync took longer than this, workers leave rounds to the journal thread, because a round would block
+ * their other clients.
+ */
 const FAST_SYNC_MS = 1;
 
 export interface GroupCommitDeps {
@@ -60,9 +64,9 @@ export class GroupCommit {
   private readonly heads: Float64Array;
   /** The positions that the round makes durable. They are at or after `heads`. */
   private readonly cut: Float64Array;
-  /** The size of each file when it had everything before the cut. */
+  /** The size of each shard's file, read after `cut` was captured, so it includes all records before the cut. */
   private readonly ends: Float64Array;
-  /** Holds 1 for each shard whose sync a thread has requested in this round. */
+  /** 1 for each shard for which a thread has requested a sync in this round. */
   private readonly requested: Uint8Array;
   /** The number of the last round that this thread ran. */
   private ownRound = 0;
@@ -89,8 +93,8 @@ export class GroupCommit {
   }
 
   /**
-   * Waits for the lock, then runs a round. `due` means that a second has passed; `all` syncs every shard. Returns false
-   * if it failed; see JournalControl.state.
+   * Waits for the lock, then runs a round. `due` marks the once-per-second round, and `all` syncs every shard
+   * regardless of its policy. Returns false if the round failed; see JournalControl.state.
    */
   run(due: boolean, all: boolean): boolean {
     while (!this.take()) this.control.nap();
@@ -98,8 +102,8 @@ export class GroupCommit {
   }
 
   /**
-   * Runs a round on a worker's own thread if the last fsync was fast and no other thread runs one. The worker blocks
-   * meanwhile. If the disk becomes slow, that happens to one worker once.
+   * Runs a round on the calling worker if the last fsync was fast and no other thread is running a round. The worker is
+   * blocked during the round. If the disk becomes slow, only one worker is blocked, once.
    */
   runIfFast(): void {
     const last = this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
@@ -117,7 +121,10 @@ export class GroupCommit {
     return Atomics.load(this.i32, GLOBAL.round) !== 0;
   }
 
-  /** Marks the end of every file and syncs them when the server ends. No thread may append any more. */
+  /**
+   * Appends an end marker (an empty batch) to every file that was written, and syncs those files, at shutdown. No
+   * thread may append after this is called.
+   */
   seal(): void {
     while (!this.take()) this.control.nap();
     const sealed: number[] = [];
@@ -127,7 +134,7 @@ export class GroupCommit {
     Atomics.store(this.i32, GLOBAL.round, 0);
   }
 
-  /** Wakes the lanes, which end if GLOBAL.stop is set. */
+  /** Wakes the sync lanes, which exit if GLOBAL.stop says that the journal thread has finished. */
   wakeLanes(): void {
     this.lanes.wakeAll();
   }
@@ -156,7 +163,8 @@ export class GroupCommit {
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
     const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.deps.clock.monotonicMs());
-    // The log begins again after a sync of files, so no shard may rely on it then.
+    // The commit log is rewound after a round that syncs files, so every shard that still depends on the log must be
+    // synced in this round.
     if (!isLogged)
       for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);
     if (!this.sync(dirty, isLogged ? [this.commitLog.fd] : undefined)) return false;
@@ -165,7 +173,7 @@ export class GroupCommit {
     return true;
   }
 
-  /** Returns the shards that need a sync, and notes the sizes of all files. */
+  /** Returns the shards that need a sync, and stores the current size of every file in `ends`. */
   private dirtyShards(due: boolean, all: boolean): number[] {
     const dirty: number[] = [];
     const promised = this.promised();
@@ -176,7 +184,10 @@ export class GroupCommit {
     return dirty;
   }
 
-  /** Moves `unsyncedSince` to `syncingSince` *before* the heads are captured (journal.ts, Invariant 4). */
+  /**
+   * Moves each shard's `unsyncedSince` timestamp to `syncingSince`. This must happen *before* the heads are captured
+   * (journal.ts, Invariant 4).
+   */
   private moveAges(): void {
     for (const { f64, i64, unsyncedSince, syncingSince } of this.words) {
       if (f64[unsyncedSince] === 0) continue;
@@ -185,7 +196,7 @@ export class GroupCommit {
     }
   }
 
-  /** Takes the sync requests for this round. Later requests are for the next one. */
+  /** Consumes the pending sync requests into `requested`. Requests that arrive later apply to the next round. */
   private takeRequests(): void {
     for (let shard = 0; shard < this.words.length; shard++) {
       const { i32, syncRequested } = this.words[shard];
@@ -193,7 +204,10 @@ export class GroupCommit {
     }
   }
 
-  /** Writes everything before the captured head to the file, or waits for the thread that is writing it. */
+  /**
+   * Writes all records before the captured head to the shard's file, or waits for the thread that is writing them.
+   * Returns false if a write failed.
+   */
   private drainToHead(shard: number): boolean {
     const journal = this.journals[shard];
     const words = this.words[shard];
@@ -216,7 +230,7 @@ export class GroupCommit {
     const words = this.words[shard];
     const syncedTo = words.loadPosition(words.durable);
     if (this.cut[shard] <= syncedTo) {
-      // An earlier round has captured the records whose age this is.
+      // Clears the timestamp, because an earlier round has already made the records that it refers to durable.
       words.f64[words.syncingSince] = 0;
       return false;
     }
@@ -229,7 +243,8 @@ export class GroupCommit {
   }
 
   /**
-   * Syncs the files of these shards, or `fds` in their place. Returns false if one failed; then no sync is tried again.
+   * Syncs the files of these shards, or `fds` instead (the commit log). Returns false if an fsync failed; no fsync is
+   * retried after that.
    */
   private sync(shards: readonly number[], fds = shards.map((shard) => this.fdOf(shard))): boolean {
     if (shards.length === 0) return true;
@@ -240,7 +255,7 @@ export class GroupCommit {
     this.waits.end('fsync');
     if (failed >= 0) {
       this.control.reportSyncFailure(shards[failed], this.lanes.errno);
-      // Threads that register later see the state.
+      // Wakes the threads that are already waiting. Threads that register later see the error in the state word.
       this.wakeWaiters();
       return false;
     }

@@ -1,15 +1,16 @@
 /**
- * A *joint flush* writes one epoch of cross-shard transactions (transaction-epochs.ts): one batch for each shard that
- * has parts of the epoch, however many transactions there are. Other shards are not involved.
+ * A *joint flush* writes one epoch of cross-shard transactions (transaction-epochs.ts). It writes one batch for each
+ * shard that has parts of the epoch, regardless of the number of transactions. Other shards are not involved.
  *
- * Each batch has a *link* to the end of the next one, and the last batch links to the first. Recovery drops a batch
- * whose link points at missing data, and so keeps all batches of the cycle or none.
+ * Each batch has a *link* to the end of the next batch, and the last batch links to the first. Recovery drops a batch
+ * whose link points to missing data, so it keeps either all batches of the cycle or none.
  *
- * Invariant 1: the batches contain all parts of the closed epoch and none of the open epoch, so their ends cut no
- *              transaction (rule "consistent cut").
- * Invariant 2: no written position moves until all batches are in their files. After a failure the epoch stays closed,
- *              and the next attempt writes it again.
- * Invariant 3: a flush only tries its locks, first GLOBAL.flush and then `drain` of each member. It never waits.
+ * Invariant 1: the batches contain all parts of the closed epoch and none of the open epoch, so their ends never split
+ * a transaction (rule "consistent cut").
+ * Invariant 2: no written position advances until all batches are in their files. After a failure the epoch stays
+ * closed, and the next attempt writes it again.
+ * Invariant 3: a flush acquires its locks only with try-lock, first GLOBAL.flush and then `drain` of each member. It
+ * never waits.
  */
 import { beginChange, endChange } from '../../../native-free-shm/sync/memory-order.ts';
 import type { Files } from '../../env/files.ts';
@@ -18,12 +19,15 @@ import type { DiskWaits } from './disk-waits.ts';
 import { GLOBAL, type JournalMemory, JournalWords, NO_PART, releaseWord } from './journal-memory.ts';
 import { closeEpoch, retireEpoch, STILL_PUBLISHING } from './transaction-epochs.ts';
 
-/** The drain on whose behalf a joint flush runs. Its shard may have parts of the open epoch only. */
+/**
+ * The JournalDrain that triggered a joint flush. Its shard is not necessarily a member of the flush, because it may
+ * have parts only in the open epoch.
+ */
 export interface FlushRequester {
   readonly writer: BatchWriter;
   readonly files: Files;
   readonly waits: DiskWaits | null;
-  /** Receives the Int32 index of the lock to wait for if the flush does not complete. */
+  /** If the flush does not complete, this is set to the Int32 index of the lock that the requester should wait for. */
   busyLock: number;
 }
 
@@ -33,11 +37,14 @@ const flushes = new WeakMap<JournalMemory, JointFlush>();
 export class JointFlush {
   private readonly i32: Int32Array;
   private readonly writers: readonly BatchWriter[];
-  /** The writers that the running flush has locked are the first `count`. */
+  /** The first `count` elements are the writers that the running flush has locked. */
   private readonly members: BatchWriter[];
   private count = 0;
 
-  /** Returns the object that all journals of this thread share, because it has a writer for every shard. */
+  /**
+   * Returns this thread's instance for `memory`. All journals of the thread share it, because it contains a writer for
+   * every shard.
+   */
   static of(memory: JournalMemory): JointFlush {
     if (!flushes.has(memory)) flushes.set(memory, new JointFlush(memory));
     return flushes.get(memory)!;
@@ -53,8 +60,9 @@ export class JointFlush {
   }
 
   /**
-   * Writes the oldest unwritten epoch. Returns false if another thread is in the way, or if a write has failed; the
-   * requester's shard then gets the error too. Only with `retry` is a failed write tried again.
+   * Writes the oldest unwritten epoch. Returns false if another thread holds a required lock or is still publishing, or
+   * if a write failed; a write error is then also recorded for the requester's shard. A previously failed write is
+   * attempted again only with `retry`.
    */
   run(requester: FlushRequester, retry: boolean): boolean {
     const { i32, members } = this;
@@ -78,7 +86,7 @@ export class JointFlush {
         return false;
       }
       this.members[this.count++] = writer;
-      // The head is loaded first, because a publisher stores `firstPart` first.
+      // The head must be loaded before `firstPart`, because a publisher stores them in the opposite order.
       const head = words.loadHead(writer.start);
       const openPart = words.f64[words.firstPart + (epoch ^ 1)];
       writer.end = openPart === NO_PART ? head : Math.min(head, openPart);
@@ -104,7 +112,10 @@ export class JointFlush {
     return false;
   }
 
-  /** Moves the written positions. JournalControl.captureWritten sees all of them move, or none. */
+  /**
+   * Advances the written positions of all members inside a seqlock, so that JournalControl.captureWritten sees all of
+   * the updates or none.
+   */
   private commit(epoch: number): void {
     beginChange(this.i32, GLOBAL.flushVersion);
     for (let i = 0; i < this.count; i++) {

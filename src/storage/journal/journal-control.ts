@@ -1,10 +1,10 @@
 /**
- * All journals of the process, as one thread uses them: state of the disk, policies, requests for syncs, change of
- * files. The words are in the global area of journal-memory.ts.
+ * Controls all journals of the process: the disk's error state, policies, sync requests and file rotation. The shared
+ * words are in the global area of journal-memory.ts.
  *
  * Invariant 1: a thread that waits for a durable position registers *first* and reads the position *again* afterwards.
- *              A group commit stores positions first and reads the waiting threads afterwards. So one of the two sees
- *              the other (rule "register, then check again").
+ * A group commit stores the positions first and reads the set of waiting threads afterwards. So at least one of the two
+ * sees the other's update, and no wake-up is lost (rule "register, then check again").
  */
 
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -23,20 +23,20 @@ import {
   SYNC_STATISTIC,
 } from './journal-memory.ts';
 
-/** A new file of a journal. */
+/** The new file to which a journal is switched by rotateJournals. */
 export interface RotatedFile {
   fd: number;
   salt: number;
   fileBytes: number;
 }
 
-/** One thread's access to what all journals share. Any thread can create one over the same memory. */
+/** One thread's access to the state that all journals share. Any thread can create an instance over the same memory. */
 export class JournalControl {
   readonly shards: number;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
-  /** The doorbell of the journal thread, or of the keeper. */
+  /** The doorbell of the journal thread, or of the durability provider's thread. */
   readonly bell: Doorbell;
 
   constructor(memory: JournalMemory) {
@@ -52,13 +52,13 @@ export class JournalControl {
     return this.i32[GLOBAL.state];
   }
 
-  /** Returns the system's text for the error behind `state`. */
+  /** Returns the system's message for the disk error that `state` reports, or ''. */
   diskErrorText(): string {
     const errno = this.i32[GLOBAL.errno];
     return errno === 0 ? '' : errnoText(errno);
   }
 
-  /** Returns true if the error behind `state` is a lack of space. */
+  /** Returns true if the disk error that `state` reports is a lack of free space. */
   isDiskFull(): boolean {
     return isNoSpace(this.i32[GLOBAL.errno]);
   }
@@ -85,7 +85,7 @@ export class JournalControl {
     Atomics.or(this.i32, GLOBAL.waiters + (thread >>> 5), 1 << (thread & 31));
   }
 
-  /** Wakes the threads that have registered, and forgets them. */
+  /** Wakes the registered threads and clears their registrations. */
   wakeWaiters(ring: (thread: number) => void): void {
     for (let word = 0; word < 2; word++) {
       let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
@@ -106,14 +106,14 @@ export class JournalControl {
     if (words.i32[words.syncRequested] === 0) Atomics.store(words.i32, words.syncRequested, 1);
   }
 
-  /** Records whether some durability rule has a policy that syncs. */
+  /** Records whether any durability rule has a policy that requires fsync. */
   setRulesPromise(promise: boolean): void {
     Atomics.store(this.i32, GLOBAL.rulesPromise, promise ? 1 : 0);
   }
 
   /**
-   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. Returns
-   * false if a write or fsync failed, and nothing is closed.
+   * Makes all records durable, closes all files and sets the policies to `none`. The caller must hold all latches. If a
+   * write or fsync fails, it closes nothing and returns false.
    */
   closeJournals(journals: readonly Journal[], files: Files): boolean {
     for (const journal of journals) {
@@ -134,7 +134,10 @@ export class JournalControl {
     return closed;
   }
 
-  /** Closes the files as they are, when the server has ended and no other thread is left that could use them. */
+  /**
+   * Closes the files without writing or syncing. Call it only after the server has stopped and no other thread can use
+   * them.
+   */
   closeFiles(files: Files): void {
     for (const { i32, fd } of this.words) {
       if (i32[fd] >= 0) closeQuietly(files, i32[fd]);
@@ -143,8 +146,9 @@ export class JournalControl {
   }
 
   /**
-   * Has the journal thread postpone its next periodic group commit briefly. On a slow disk group commits run back to
-   * back, and `rotateJournals` would wait for them under all latches. Wait for `hasGap` before taking the latches.
+   * Asks the journal thread to postpone its next periodic group commit briefly. On a slow disk, group commits run back
+   * to back, and `rotateJournals` would wait for them while holding all latches. Wait for `hasGap` before acquiring the
+   * latches.
    */
   requestGap(): void {
     Atomics.store(this.i32, GLOBAL.gapWanted, 1);
@@ -157,16 +161,16 @@ export class JournalControl {
   }
 
   /**
-   * Switches all journals to new files, from their heads on. The caller has all latches.
+   * Switches all journals to new files, starting at their current heads. The caller must hold all latches.
    *
-   *   1. write published records to the old files; no fsync
-   *   2. `begin` creates a shard's new file for records from `position` on
-   *   3. `name` puts it into the shard's manifest
+   *   1. the published records are written to the old files, without fsync
+   *   2. `begin` initializes a shard's new file for the records from `position` on
+   *   3. `name` adds the new file to the shard's manifest
    *
-   * If `name` fails for a shard, this shard and those after it keep their old files, so every manifest is correct.
-   * Durable positions do not move until the caller calls `endRotation`, when the old and new files and the manifests
-   * are on stable storage. Returns the heads, the old file descriptors, which the caller must sync, and how many shards
-   * have new files. Returns null if it failed; then nothing has changed.
+   * If `name` fails for a shard, that shard and all later ones keep their old files, so every manifest stays correct.
+   * Durable positions do not advance until the caller calls `endRotation`, after the old and new files and the
+   * manifests are on stable storage. Returns the heads, the old file descriptors (which the caller must sync), and the
+   * number of shards that were switched. Returns null if no shard was switched.
    */
   rotateJournals(
     journals: readonly Journal[],
@@ -193,7 +197,8 @@ export class JournalControl {
       for (const head of heads) made.push(begin(made.length, head));
       for (; rotated < made.length; rotated++) name(rotated);
     } catch {
-      // There was no space for a first line or a manifest. The first `rotated` shards have a new file.
+      // A file's first line or a manifest could not be written, for example on a full disk. Only the first `rotated`
+      // shards switch to a new file.
       if (rotated === 0) {
         releaseWord(this.i32, GLOBAL.round);
         return null;
@@ -204,8 +209,9 @@ export class JournalControl {
   }
 
   /**
-   * Ends what rotateJournals began. Everything before `heads` is on stable storage, so they become the durable
-   * positions; they cut no transaction. `heads` is null if a sync failed, which is already reported.
+   * Completes the rotation started by rotateJournals, and allows group commits again. Everything before `heads` must be
+   * on stable storage. The heads never split a transaction, and become the durable positions. Pass null if a sync
+   * failed and has been reported.
    */
   endRotation(heads: readonly number[] | null): void {
     heads?.forEach((head, shard) => {
@@ -218,8 +224,8 @@ export class JournalControl {
   }
 
   /**
-   * Syncs the file of a shard. The caller has its latch. Returns false if that failed, which is reported. Durable
-   * positions do not move.
+   * Syncs the file of a shard, without advancing its durable position. The caller must hold the shard's latch. Returns
+   * false on a disk error, and records a failed fsync in `state`.
    */
   syncFile(shard: number, files: Files): boolean {
     return this.state === 0 && this.syncNow(this.words[shard], shard, files);
@@ -237,7 +243,7 @@ export class JournalControl {
     }
   }
 
-  /** Records a failed fsync. From now on nothing is synced and writes are refused (rule "a failed fsync is final"). */
+  /** Records a failed fsync. From now on nothing is synced and writes are rejected (rule "a failed fsync is final"). */
   reportSyncFailure(shard: number, errno: number): void {
     Atomics.store(this.i32, GLOBAL.errno, errno);
     Atomics.store(this.i32, GLOBAL.brokenShard, shard);
@@ -250,15 +256,18 @@ export class JournalControl {
   }
 
   /**
-   * Clears the disk errors, which no longer matter once all journals have new files with all data. The caller has all
-   * latches.
+   * Clears the disk error state. Call it once all journals have new files that contain all data. The caller must hold
+   * all latches.
    */
   clearErrors(): void {
     Atomics.store(this.i32, GLOBAL.state, 0);
     this.requestSync();
   }
 
-  /** Wakes the journal thread, because a write has failed; or else the keeper. */
+  /**
+   * Wakes the journal thread so that it handles a disk error. With a durability provider, it wakes the provider's
+   * thread instead.
+   */
   wakeJournalThread(): void {
     this.bell.ring();
   }
@@ -267,7 +276,7 @@ export class JournalControl {
     return Atomics.load(this.i32, GLOBAL.commitLog) > 0;
   }
 
-  /** True if the journals were synced and closed since they had a commit log. */
+  /** True if the journals have been synced and closed, so an existing commit log is no longer needed. */
   get isCommitLogObsolete(): boolean {
     return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
   }
@@ -278,8 +287,8 @@ export class JournalControl {
   }
 
   /**
-   * Lets group commits use an empty commit log in the directory of the open journals, until one of them is closed or
-   * opened.
+   * Makes the empty commit log `fd` available to group commits. It must be in the directory of the open journals, and
+   * stays in use until any journal is closed or opened.
    */
   useCommitLog(fd: number): void {
     Atomics.store(this.i32, GLOBAL.commitLog, fd + 1);
@@ -296,8 +305,8 @@ export class JournalControl {
   }
 
   /**
-   * Tells the journal thread to write and sync everything and to end; then `stopped()` is true. No thread may append
-   * any more.
+   * Asks the journal thread to write and sync everything and then exit. `stopped()` becomes true when it has finished.
+   * No thread may append after this is called.
    */
   stop(): void {
     Atomics.store(this.i32, GLOBAL.stop, 1);
@@ -309,8 +318,8 @@ export class JournalControl {
   }
 
   /**
-   * Reads the written positions of all shards, which cut no transaction. Retries while a joint flush moves them, which
-   * takes microseconds unless its thread is not running.
+   * Reads a consistent set of written positions, one that splits no transaction, into `positions`. Retries while a
+   * joint flush is updating them, which takes microseconds unless that thread has been descheduled.
    */
   captureWritten(positions: Float64Array): void {
     const { i32 } = this;
@@ -322,7 +331,7 @@ export class JournalControl {
     }
   }
 
-  /** Sleeps for 50 µs, while another thread finishes something short. */
+  /** Sleeps for 50 µs. Used while polling for another thread to finish a short operation. */
   nap(): void {
     Atomics.wait(this.i32, GLOBAL.napping, 0, 0.05);
   }

@@ -1,10 +1,11 @@
 /**
- * Writes the published records of a shard to its file. Any thread can do it, usually the worker whose replies wait for
- * the records (rule "written before the reply"). A shard without unwritten parts of cross-shard transactions is written
- * alone, in parallel with other shards. Otherwise it is written by a joint flush (joint-flush.ts).
+ * *Drains* a journal: writes the published records of a shard to its file. Any thread can do this, usually the worker
+ * whose replies are waiting for the records (rule "written before the reply"). A shard without unwritten parts of
+ * cross-shard transactions is written on its own, in parallel with other shards. Otherwise it is written by a joint
+ * flush (joint-flush.ts).
  *
- * Invariant: everything before the written position survives a kill of the process, because it is in the page cache,
- *            and so are all other parts of its transactions (rule "consistent cut").
+ * Invariant: everything before the written position survives a kill of the process, because it is in the page cache, as
+ * are all other parts of its transactions (rule "consistent cut").
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import type { Files } from '../../env/files.ts';
@@ -13,7 +14,10 @@ import type { DiskWaits } from './disk-waits.ts';
 import { type FlushRequester, JointFlush } from './joint-flush.ts';
 import { GLOBAL, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
-/** One object per thread and shard. Writes block the thread; a failed write is recorded in the journal's words. */
+/**
+ * Drains one shard's journal; there is one instance per thread and shard. Writes block the thread. A failed write is
+ * recorded in shared memory instead of being thrown.
+ */
 export class JournalDrain implements FlushRequester {
   readonly writer: BatchWriter;
   readonly files: Files;
@@ -46,12 +50,15 @@ export class JournalDrain implements FlushRequester {
     return true;
   }
 
-  /** Writes one batch, unless a part has been published meanwhile. Returns false for a busy lock or a failed write. */
+  /**
+   * Writes one batch for this shard alone, unless a part of a cross-shard transaction has been published in the
+   * meantime. Returns false if the lock is busy or the write failed.
+   */
   private flushAlone(): boolean {
     const { words, writer } = this;
     this.busyLock = words.drain;
     if (!writer.tryLock()) return false;
-    // The head is loaded first, because a publisher stores `firstPart` first.
+    // The head must be loaded before `firstPart` is checked, because a publisher stores them in the opposite order.
     writer.end = words.loadHead(writer.start);
     const isDone = words.hasParts() || this.writePublished();
     writer.unlock();
@@ -76,7 +83,10 @@ export class JournalDrain implements FlushRequester {
     return wait.async ? wait.value : null;
   }
 
-  /** Wakes the keeper. It replaces `drain` for journals that feed log entries. */
+  /**
+   * Wakes the durability provider's thread, which copies the records into a log entry. It replaces `drain` for journals
+   * without files.
+   */
   requestEntry(): true {
     this.bell.ring();
     return true;

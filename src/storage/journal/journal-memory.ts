@@ -1,25 +1,25 @@
 /**
- * Shared memory of all journals: words for control, and per shard a chain of blocks with the record bytes that are not
- * in the file yet.
+ * The shared memory of all journals: control words, and for each shard a chain of blocks with the record bytes that
+ * have not been written to the file yet.
  *
  *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
  *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ block table
- *   chain     blocks from the pool of the shard's data
+ *   chain     blocks from the same page pool as the shard's data
  *
  * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at
- * position p is in block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can find
- * every byte.
+ * position p is in block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can
+ * locate every byte.
  *
  *                     floor                       written              head      end
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
  *           reusable   │ in the file, not reused    │ published         │ staged   │ free
  *
- * Invariant 1: synced ≤ durable ≤ written ≤ head. Between the first two, only the commit log is on stable storage. Each
- *              of them only grows while the journal is open.
- * Invariant 2: all four are ends of operations, so no reader sees a part of a record or of an operation.
+ * Invariant 1: synced ≤ durable ≤ written ≤ head. Records between synced and durable are on stable storage only in the
+ * commit log. All four positions only increase while the journal is open.
+ * Invariant 2: all four positions are operation boundaries, so no reader sees an incomplete record or operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
- * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exceptions: headLow
- *              and firstPart.
+ * Invariant 4: the words of the appender and of the chain are used only under the shard's latch, except headLow and
+ * firstPart.
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
@@ -38,56 +38,61 @@ const DATA_OFFSET = 1024;
 /** Int32 words of the global area. */
 export const GLOBAL = {
   /**
-   * Counters of cross-shard transactions whose publication has begun and ended; `txEnded` has a word for each of the
-   * two epochs (transaction-epochs.ts). With a keeper, epoch 0 never closes, and equal counters mean that no
-   * transaction is partly published.
+   * Counters of the cross-shard transactions whose publication has begun and ended. `txEnded` has one word for each of
+   * the two epochs (transaction-epochs.ts). With a durability provider, epoch 0 is never closed, and equal counters
+   * mean that no transaction is partly published.
    */
   txBegun: 0,
   txEnded: 1,
-  /** The lock of joint flushes, with the values of a shard's lock `drain`. It guards the next three words. */
+  /**
+   * The lock for joint flushes. It has the same values as a shard's `drain` lock, and protects the next three words.
+   */
   flush: 16,
-  /** It is 1 while a closed epoch is unwritten. `closedTxBegun` is the last value of `txBegun` in that epoch. */
+  /** 1 while a closed epoch has not been written. `closedTxBegun` is the final value of `txBegun` in that epoch. */
   hasClosedEpoch: 17,
   closedTxBegun: 18,
-  /** It is odd while a joint flush moves the written positions. */
+  /** A seqlock counter that is odd while a joint flush updates the written positions. */
   flushVersion: 19,
-  /** Bits of JOURNAL_STATE: why writes are refused. */
+  /** Bits of JOURNAL_STATE: the disk errors because of which writes are rejected. */
   state: 32,
   /** The system's error number for `state`, and the shard in which it occurred. */
   errno: 33,
   brokenShard: 34,
-  /** It is 1 if a thread has requested a group commit. */
+  /** 1 if a thread has requested a group commit. */
   syncWanted: 48,
-  /** It is 1 when the journal thread must finish, and 2 when it has finished. */
+  /** 1 when the journal thread has been asked to finish, and 2 when it has finished. */
   stop: 49,
   /** Threads that wait for a durable position, as two bit sets: 0 … 31 and 32 … 63. */
   waiters: 64,
-  /** A word that is always 0. Threads wait on it to sleep for a moment. */
+  /** A word that is always 0. Threads call Atomics.wait on it to sleep briefly. */
   napping: 50,
-  /** The lock of group commits, also taken to open and close journals. It is 0 if free and 1 if taken. */
+  /** The lock for group commits, also acquired to open and close journals: 0 if free, 1 if held. */
   round: 51,
   /**
-   * It is 1 if some durability rule has a policy that syncs, so keys of every shard may need it
+   * 1 if any durability rule has a policy that requires fsync, so keys in any shard may need one
    * (rule "durability by key").
    */
   rulesPromise: 52,
   /** The doorbell of the journal thread. */
   bell: 80,
-  /** The Float64 index of the statistics below. */
+  /** The Float64 index of the first SYNC_STATISTIC word. */
   statistics: 96,
-  /** The number of sync lanes that run, and a flag that is 1 if a group commit could have used more (sync-lanes.ts). */
+  /**
+   * The number of running sync lanes, and a flag that is 1 if a group commit could have used more lanes
+   * (sync-lanes.ts).
+   */
   lanesRunning: 53,
   lanesWanted: 54,
   /**
-   * The file descriptor of the commit log plus 1 (commit-log.ts). Without a log it is 0, or -1 if the last one is not
-   * needed any more.
+   * The file descriptor of the commit log plus 1 (commit-log.ts). It is 0 if there is no log, or -1 if the previous log
+   * is no longer needed.
    */
   commitLog: 55,
-  /** It is 1 if a group commit could have used a commit log. */
+  /** 1 if a group commit could have used a commit log, which asks the acceptor to create one. */
   commitLogWanted: 56,
   /** The system's error number of a failed write to the commit log that has not been reported, or 0. */
   commitLogErrno: 57,
-  /** It is 1 if a rewrite has asked the journal thread for a gap between its periodic group commits. */
+  /** 1 if a rewrite has asked the journal thread to postpone its next periodic group commit. */
   gapWanted: 58,
   /** The words of the sync lanes. */
   lanes: 256,
@@ -113,11 +118,17 @@ export const SYNC_STATISTIC = {
 export const JOURNAL_STATE = {
   /** A write to a journal file failed. The bytes stay in memory, and the journal thread tries again. */
   writeFailed: 1,
-  /** An fsync failed. Writes are refused until all data is in new files (journal-renewal.ts), or until a restart. */
+  /**
+   * An fsync failed. Writes are rejected until all data has been written to new files (journal-renewal.ts), or until a
+   * restart.
+   */
   syncFailed: 2,
 } as const;
 
-/** When a journal is synced (appendfsync). With `no` the kernel decides; with `none` the shard has no journal. */
+/**
+ * The fsync policy of a journal (appendfsync). With `no` the kernel decides when to flush; with `none` the shard has no
+ * journal.
+ */
 export const POLICY = { none: 0, no: 1, everysec: 2, always: 3 } as const;
 export type Policy = (typeof POLICY)[keyof typeof POLICY];
 /** The name of each policy, indexed by its value. */
@@ -125,18 +136,19 @@ export const POLICY_NAMES: readonly string[] = Object.keys(POLICY);
 
 /** Byte offsets in the area of a shard. */
 const SHARD_BYTE = {
-  // The appender uses these, under the latch.
+  // Used by the appending thread, under the latch.
   headLow: 0,
   db: 4,
   head: 8,
   unsyncedSince: 16,
   generation: 28,
-  // For each of the two epochs, the start of its first part, or NO_PART. The flush of the epoch resets the word.
+  // For each of the two epochs, the position of its first transaction part in this shard, or NO_PART. The joint flush
+  // that writes the epoch resets the word.
   firstPart: 32,
-  // These belong to the chain, and are used under the latch.
+  // Used by the block chain, under the latch.
   floorBlock: 64,
   topBlock: 72,
-  // The writer of the file uses these. `drain` is its lock: 0 free, 1 taken, 2 taken and a thread waits for it.
+  // Used by the thread that writes the file. `drain` is its lock: 0 free, 1 held, 2 held with a waiting thread.
   drain: 128,
   writtenLow: 132,
   written: 136,
@@ -148,16 +160,16 @@ const SHARD_BYTE = {
   salt: 172,
   writeError: 180,
   writeStart: 184,
-  // Group commits use these.
+  // Used by group commits.
   durable: 192,
   synced: 200,
   syncingSince: 208,
   durableBytes: 216,
   syncs: 224,
   syncMs: 232,
-  // This changes rarely.
+  // In a separate cache line, because it changes rarely.
   policy: 256,
-  // It is 1 if the next group commit must sync this shard, also with the policy `everysec` or `no`.
+  // 1 if the next group commit must sync this shard, even with the policy `everysec` or `no`.
   syncRequested: 320,
 } as const;
 
@@ -176,29 +188,32 @@ export interface JournalMemory {
   backlogBytes: number;
   /** The shard number of the first journal. It is 0, except for the private journals that write base files. */
   firstShard: number;
-  /** The max number of sync lanes. */
+  /** The maximum number of sync lanes (sync-lanes.ts). */
   lanes: number;
   /**
-   * True if a feature keeps the data durable (DataKeeper in src/server/main/feature.ts). The journals then have no
-   * files.
-   * The keeper's thread has the journal thread's doorbell, takes the records into log entries, and moves the positions.
+   * True if a feature makes the data durable (DurabilityProvider in src/server/main/feature.ts). The journals then have
+   * no files. The provider's thread uses the journal thread's doorbell, copies the records into log entries, and
+   * advances the positions.
    */
   feedsKeeper: boolean;
-  /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
+  /**
+   * True if slots are assigned to shards round-robin (createSlotMap). Every new data set must record this in its
+   * manifest.
+   */
   isStriped: boolean;
 }
 
 export interface JournalMemoryOptions {
-  /** The pool of each shard. Without them the journals get one of their own. */
+  /** The page pool of each shard. If omitted, the journals share a private pool. */
   pools?: readonly PoolMemory[];
   /** The size of a block, a power of two. */
   blockBytes?: number;
   /**
-   * The max number of record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must
-   * fit.
+   * The maximum number of record bytes that a shard can keep in memory, a multiple of blockBytes. All records of one
+   * operation must fit.
    */
   chainBytes?: number;
-  /** Writes to a shard wait while more bytes than this are not in its file. */
+  /** Writes to a shard wait while more than this many published bytes have not been written to its file. */
   backlogBytes?: number;
   firstShard?: number;
   lanes?: number;
@@ -209,7 +224,8 @@ export interface JournalMemoryOptions {
 const SEGMENT_BYTES = 2 ** 30;
 
 /**
- * Creates the memory of `shards` journals, all closed unless they feed a keeper. The system commits it when it is used.
+ * Creates the memory of `shards` journals. They start closed, unless there is a durability provider. The OS commits the
+ * memory on first use.
  */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
   const blockBytes = options.blockBytes ?? 256 * 1024;
@@ -345,7 +361,7 @@ export class JournalWords implements ChainWords {
     return since === 0 ? 0 : nowMs - since;
   }
 
-  /** Returns true if the journal has unwritten parts of cross-shard transactions. */
+  /** Returns true if the journal contains unwritten parts of cross-shard transactions. */
   hasParts(): boolean {
     return this.f64[this.firstPart] !== NO_PART || this.f64[this.firstPart + 1] !== NO_PART;
   }
@@ -365,8 +381,9 @@ export class JournalWords implements ChainWords {
   }
 
   /**
-   * Returns the head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded
-   * first: the head is never less, so its low 32 bits are enough to compute it (Invariant 5).
+   * Returns the head without requiring the latch. All bytes before the head are visible to the caller. The head is
+   * reconstructed from its low 32 bits and `written`, which must be loaded first so that the head is never below it
+   * (Invariant 5).
    */
   loadHead(written = this.loadPosition(this.written)): number {
     return written + ((Atomics.load(this.i32, this.headLow) - (written | 0)) >>> 0);
@@ -377,7 +394,7 @@ export class JournalWords implements ChainWords {
 export interface JournalStart {
   /** The position of the next record byte. Everything before it is durable. */
   position: number;
-  /** The file descriptor, and the size of the file in bytes. The next batch is written behind them. */
+  /** The file descriptor, and the size of the file in bytes, which is the offset of the next batch. */
   fd: number;
   fileBytes: number;
   /** The salt of the file's checksums. */
@@ -386,7 +403,8 @@ export interface JournalStart {
 }
 
 /**
- * Runs `change` while no thread syncs any journal or writes these. Blocks until that is the case, at most for an fsync.
+ * Runs `change` while holding the group commit lock, the joint flush lock and the `drain` locks of these shards. Blocks
+ * until it has acquired them, at most for the duration of an fsync.
  */
 export function exclusively(shards: readonly JournalWords[], change: () => void): void {
   const { i32 } = shards[0];
@@ -402,15 +420,17 @@ export function exclusively(shards: readonly JournalWords[], change: () => void)
   }
 }
 
-/** Releases `drain` or a lock of GLOBAL, and wakes threads that wait for it (Journal.whenDrainFree). */
+/**
+ * Releases a shard's `drain` lock or a lock in GLOBAL, and wakes the threads waiting for it (Journal.whenDrainFree).
+ */
 export function releaseWord(i32: Int32Array, word: number): void {
   if (Atomics.exchange(i32, word, 0) === 2) Atomics.notify(i32, word);
 }
 
 /**
- * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are
- * written. If the journal was open before, the new position must be its head, because drains, waiting replies and
- * the change table have positions.
+ * Opens the journal of a shard. Call it either before other threads use the journal, or under the shard's latch after
+ * all its records have been written. If the journal was open before, the new position must equal its head, because
+ * drains, pending replies and the change table still refer to positions.
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
   const words = new JournalWords(memory, shard);
@@ -418,8 +438,8 @@ export function openJournal(memory: JournalMemory, shard: number, start: Journal
 }
 
 /**
- * Works like `openJournal` for all shards at once, and discards their unwritten records. A joint flush between two
- * shards would write some parts of a transaction whose other parts are discarded.
+ * Works like `openJournal` for all shards atomically, and discards their unwritten records. If the shards were reopened
+ * one by one, a joint flush in between could write some parts of a transaction whose other parts were discarded.
  */
 export function reopenJournals(memory: JournalMemory, starts: readonly JournalStart[]): void {
   const shards = starts.map((_, shard) => new JournalWords(memory, shard));
@@ -440,7 +460,7 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   i32[words.salt] = start.salt | 0;
   i32[words.writeError] = 0;
   f64[words.fileBytes] = f64[words.durableBytes] = start.fileBytes;
-  // The new file may be in another directory.
+  // Stops using the commit log, because the new file may be in another directory.
   Atomics.store(i32, GLOBAL.commitLog, 0);
   i32[words.policy] = start.policy;
   f64[words.firstPart] = f64[words.firstPart + 1] = NO_PART;

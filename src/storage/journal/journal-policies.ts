@@ -6,7 +6,7 @@ export interface PolicySettings {
   appendonly: boolean;
   /** no, everysec or always. */
   appendfsync: string;
-  /** The setting shard-appendfsync: pairs of shard and policy, all separated by blanks. */
+  /** The shard-appendfsync setting: pairs of shard number and policy, all separated by spaces. */
   shardPolicies: string;
   shards: number;
 }

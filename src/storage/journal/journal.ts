@@ -1,21 +1,21 @@
 /**
- * The journal of one shard, as one thread uses it. Picture of the memory: journal-memory.ts.
+ * One thread's interface to the journal of one shard. See journal-memory.ts for the memory layout.
  *
- *   with the shard's latch   begin ─► command, arg … or verbatim ─► publish        appends the records of an operation
- *   without latches          drain                                                 writes published records to the file
+ *   with the shard's latch   begin ─► command, arg … or verbatim ─► publish     appends the records of an operation
+ *   without latches          drain                                              writes published records to the file
  *
- * Until `publish`, records are behind the head, where no reader looks. After a failure the next `begin` overwrites
- * them.
+ * Until `publish`, records are staged after the head, where no reader looks. If the operation fails, the next `begin`
+ * overwrites them.
  *
  * Invariant 1: begin, append and publish neither wait nor run out of pages (rule "nothing fails under a latch").
  * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
- *              it atomically (JournalWords.loadHead) and see every byte before the head.
+ * it atomically (JournalWords.loadHead) and see every byte before the head.
  * Invariant 3: the records of a cross-shard transaction in one shard are a *part*. All parts are published in one
- *              epoch, and `firstPart` is stored before the head. So a thread that has loaded a head knows whether
- *              there are parts before it (rule "consistent cut").
- * Invariant 4: after a publication, `unsyncedSince` is not 0 until a group commit reads the heads. That clears the word
- *              *before* it reads the heads; publish reads the word *after* it has stored the head. So one of the two
- *              sees the other.
+ * epoch, and `firstPart` is stored before the head. So a thread that has loaded a head can determine whether there are
+ * parts before it (rule "consistent cut").
+ * Invariant 4: after a publication, `unsyncedSince` stays non-zero until a group commit reads the heads. The group
+ * commit clears the word *before* it reads the heads; publish reads the word *after* it has stored the head. So at
+ * least one of the two sees the other's update.
  */
 
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
@@ -27,9 +27,15 @@ import { type JournalMemory, JournalWords, NO_PART, POLICY, type Policy } from '
 import { RecordLog } from './record-log.ts';
 import { enterEpoch, leaveEpoch } from './transaction-epochs.ts';
 
-/** The share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
+/**
+ * The fraction of the chain that a transaction may reserve. The rest is headroom for records that turn out longer than
+ * estimated.
+ */
 const TRANSACTION_SHARE = 0.75;
-/** The spare pages of a pool are enough for a record of this length from each thread. */
+/**
+ * Records up to this length need no blocks reserved in advance, because a pool's spare pages suffice for one such
+ * record from each thread.
+ */
 const MAX_UNASKED_BYTES = 2 * 2 ** 20;
 /** With aof-strict-everysec, writes wait while the oldest unsynced record is older than this. */
 export const MAX_UNSYNCED_MS = 2000;
@@ -39,11 +45,14 @@ export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need no MULTI,
-   * and begin and end in database 0.
+   * See JournalMemory.hasDurabilityProvider. The provider's log entries are atomic and may start at any operation.
+   * Operations therefore need no MULTI, and must begin and end in database 0.
    */
   readonly feedsKeeper: boolean;
-  /** After `reserve` has failed: true if the records are too long for any journal, false if memory is short. */
+  /**
+   * The reason for the last failure of `reserve`: true if the records exceed the journal's capacity, false if the page
+   * pool is short of memory.
+   */
   isChainFull = false;
   /** This thread's copy of the setting aof-strict-everysec. */
   isStrict = false;
@@ -59,7 +68,10 @@ export class Journal extends RecordLog {
   /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
 
-  /** `files` is what drain() writes with. Threads that clients wait for pass `waits`, to measure the disk. */
+  /**
+   * `files` is the file system that drain() writes to. Threads that serve or delay clients pass `waits`, so that their
+   * writes are measured.
+   */
   constructor(memory: JournalMemory, shard: number, files: Files, waits: DiskWaits | null = null) {
     const words = new JournalWords(memory, shard);
     super(memory.pools[shard], memory, words);
@@ -78,7 +90,7 @@ export class Journal extends RecordLog {
     return this.written();
   }
 
-  /** False with the policy `none` and with appendonly off. */
+  /** False if the shard's policy is `none`, which includes `appendonly no`. */
   get enabled(): boolean {
     return this.i32[this.words.policy] !== POLICY.none;
   }
@@ -102,8 +114,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Gives all blocks back whose records are written, also the last one, which may lie in the middle of the others'
-   * pages.
+   * Returns all blocks whose records have been written to the page pool. Unlike `trim`, this includes the current
+   * block, which may lie between the pages of the pool's other users.
    */
   releaseWritten(): void {
     const { i32, words } = this;
@@ -133,9 +145,9 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Skips the records so far, while the keeper cuts no log entries: no log entry gets them, and no reply waits for
-   * them. The head moves, so that every key counts as changed: applied log entries do not pass through the change
-   * table.
+   * Discards the pending records by marking them written and durable, so they reach no log entry and no reply waits for
+   * them. Call it while the durability provider is not creating log entries. The head is advanced so that every key
+   * counts as changed, because applied log entries bypass the change table.
    */
   skipRecords(): void {
     this.begin(this.nowMs);
@@ -146,8 +158,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if writes have to wait, because too many bytes are not in the file. It is exact
-   * only under the latch. A running operation may exceed the limit.
+   * Returns true if writes must wait because too many published bytes have not been written to the file. The result is
+   * exact only under the latch. An operation that is already running may exceed the limit.
    */
   backlogFull(): boolean {
     const { i32, words } = this;
@@ -156,17 +168,18 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if a write must wait for a sync: the policy is a strict everysec, and the oldest unsynced record is
-   * too old. `nowMs` is monotonic.
+   * Returns true if a write must wait for an fsync: the policy is `everysec` with aof-strict-everysec, and the oldest
+   * unsynced record is older than MAX_UNSYNCED_MS. `nowMs` is monotonic.
    */
   syncLate(nowMs: number): boolean {
     return this.isStrict && this.policy === POLICY.everysec && this.words.unsyncedAgeMs(nowMs) > MAX_UNSYNCED_MS;
   }
 
   /**
-   * Returns true if records of `bytes` bytes fit; call it before the first change of a command. A transaction leaves a
-   * quarter of the chain free, because its commands estimate by the length of their arguments, and their records may be
-   * longer (RENAME, SUNIONSTORE …). For long records it takes the blocks now; `releaseHeld` ends that.
+   * Returns true if `bytes` bytes of records fit. Call it before a command's first change. A transaction must leave a
+   * quarter of the chain free, because its commands estimate from the length of their arguments, and their records may
+   * be longer (RENAME, SUNIONSTORE …). For long records the blocks are allocated now, and stay reserved until
+   * `releaseHeld`.
    */
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
@@ -175,7 +188,7 @@ export class Journal extends RecordLog {
     this.isChainFull = used + bytes + 2 * this.blockBytes > this.capacityBytes * share;
     if (this.isChainFull) return false;
     if (bytes <= MAX_UNASKED_BYTES && !this.pool.isTight) return true;
-    // The stream of changes may need as much at the same time.
+    // The size is doubled because the replication stream may need the same amount at the same time.
     if (!this.hasBlocksFor((2 * bytes) / share)) return false;
     return bytes <= MAX_UNASKED_BYTES || this.holdBlocksBefore(this.latchedHead() + bytes);
   }
@@ -193,10 +206,9 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Writes the records published so far to the file (page cache), with the other parts of their transactions.
-   * Returns false if another thread is writing, or a write failed.
-   * Then call it again in the next iteration of the event loop. `written()` returns how far it came;
-   * JournalControl.state tells whether the disk has failed.
+   * Writes the records published so far to the file (page cache), together with the other parts of their transactions.
+   * Returns false if another thread is writing or a write failed; call it again in the next event loop iteration.
+   * `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
    */
   drain(): boolean {
     return this.feedsKeeper ? this.drainer.requestEntry() : this.drainer.drain();
@@ -216,8 +228,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Appends an empty batch with the durable position. With it, recovery can tell damage of the last batch from a torn
-   * tail.
+   * Appends an empty batch that records the durable position. This lets recovery distinguish corruption of the last
+   * batch from a torn tail.
    */
   seal(): boolean {
     return this.drainer.seal(this.words.loadPosition(this.words.synced));
@@ -228,7 +240,7 @@ export class Journal extends RecordLog {
     return this.drainer.seal(durable);
   }
 
-  /** Returns the system's text for the error of the last write, or '' if it succeeded. */
+  /** Returns the system's error message for the last write, or '' if it succeeded. */
   writeErrorText(): string {
     const errno = this.i32[this.words.writeError];
     return errno === 0 ? '' : errnoText(errno);
@@ -274,8 +286,8 @@ export class Journal extends RecordLog {
 }
 
 /**
- * Publishes the records in the first `count` journals as one transaction: recovery finds all of them or none. The
- * caller has all latches.
+ * Publishes the records in the first `count` journals as one transaction, so that recovery keeps all of them or none.
+ * The caller must hold the latches of all these shards.
  */
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();

@@ -21,11 +21,14 @@ const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 const LINE_END = Buffer.from('\r\n');
 const digits = Buffer.alloc(16);
 
-/** The base of such logs. A subclass puts the records of each operation between `beginRecords` and `endRecords`. */
+/**
+ * The base class of logs that store records. A subclass calls `beginRecords` before and `endRecords` after the records
+ * of each operation.
+ */
 export abstract class RecordLog extends ChainAppender {
   /** The database of the last record, or -1 if the next one begins with SELECT. */
   protected db = -1;
-  /** True if MULTI is written and EXEC is not. */
+  /** True if MULTI has been written but its EXEC has not. */
   private open = false;
   private missingArgs = 0;
   private readonly scratch = Buffer.alloc(64);
@@ -42,13 +45,13 @@ export abstract class RecordLog extends ChainAppender {
     if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
   }
 
-  /** Copies a whole RESP frame of a client as a record for database `db`. */
+  /** Appends a client's complete RESP frame unchanged, as a record for database `db`. */
   verbatim(db: number, buf: Buffer, start: number, end: number): void {
     if (db !== this.db) this.select(db);
     this.append(buf, start, end);
   }
 
-  /** Starts a record for database `db`. Exactly `argc` calls of arg… must follow. */
+  /** Starts a record for database `db`. The caller must then call the `arg…` methods exactly `argc` times. */
   command(db: number, argc: number): void {
     if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
     if (db !== this.db) this.select(db);
@@ -78,7 +81,7 @@ export abstract class RecordLog extends ChainAppender {
     this.lineEnd();
   }
 
-  /** Appends a whole number within ±2^53 as an argument. */
+  /** Appends an integer in the range ±2^53 as an argument. */
   argNumber(n: number): void {
     if (n >= 0 && Number.isSafeInteger(n)) this.arg(digits, 0, writeDecimal(digits, 0, n));
     else this.argText(String(n));

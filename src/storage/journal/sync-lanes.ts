@@ -1,14 +1,14 @@
 /**
- * Syncs several files at the same time. The thread that runs the group commit syncs one file itself and gives the
- * others to lanes: threads that only call fsync. (libuv's threads would also do, but there an fsync waits behind other
- * work.) Without lanes, the files are synced one after the other. The acceptor starts the lanes when a group commit
- * could use them for the first time, because many servers never need them.
+ * Syncs several files in parallel. The thread that runs the group commit syncs one file itself and assigns the others
+ * to *lanes*: dedicated threads that only call fsync. (The libuv thread pool is not used, because an fsync would queue
+ * behind other work there.) Without lanes, the files are synced sequentially. The acceptor starts the lanes only when a
+ * group commit first needs them, because many servers never do.
  *
- *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 error number
+ *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 errno
  *
- * Invariant 1: a lane has one task at a time. The next one is given after the result was read, by the thread that has
- *              GLOBAL.round.
- * Invariant 2: `sync` returns when all syncs that it has started are finished, even if one has failed.
+ * Invariant 1: a lane has at most one task. The thread that holds GLOBAL.round assigns the next task only after it has
+ * read the result.
+ * Invariant 2: `sync` returns only after all syncs that it started have finished, even if one of them failed.
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { errnoOf, type Files } from '../../env/files.ts';
@@ -34,7 +34,9 @@ export class SyncLanes {
     for (let lane = 0; lane < memory.lanes; lane++) this.bells.push(new Doorbell(this.i32, laneAt(lane)));
   }
 
-  /** Syncs all files. Returns -1, or the index of a file whose sync failed; `errno` has its error number. */
+  /**
+   * Syncs all files. Returns -1 on success, or the index of a file whose sync failed, with its error number in `errno`.
+   */
   sync(fds: readonly number[]): number {
     let failed = -1;
     for (let next = 0; next < fds.length; ) {
@@ -54,14 +56,14 @@ export class SyncLanes {
     return failed;
   }
 
-  /** Returns the number of lanes that run. Requests lanes if none do. */
+  /** Returns the number of running lanes. If they have not been started, it asks the acceptor to start them. */
   private running(): number {
     const running = Atomics.load(this.i32, GLOBAL.lanesRunning);
     if (running < this.bells.length) Atomics.store(this.i32, GLOBAL.lanesWanted, 1);
     return running;
   }
 
-  /** Wakes the lanes, which end if GLOBAL.stop is set. */
+  /** Wakes the lanes, which exit if GLOBAL.stop says that the journal thread has finished. */
   wakeAll(): void {
     for (const bell of this.bells) bell.ring();
   }
@@ -103,14 +105,15 @@ function syncOne(files: Files, fd: number): number {
 }
 
 /**
- * Returns true if a group commit could have used lanes, and none run. The caller must start them all, because from now
- * on they get tasks.
+ * Returns true if a group commit has requested lanes, none are running and `mayStart` agrees. The caller must then
+ * start all lanes, because tasks are assigned to them from now on.
  */
 export function takeLaneRequest(memory: JournalMemory, mayStart = () => true): boolean {
   const i32 = new Int32Array(memory.control);
   if (Atomics.exchange(i32, GLOBAL.lanesWanted, 0) === 0) return false;
   if (Atomics.load(i32, GLOBAL.lanesRunning) !== 0 || !mayStart()) return false;
-  // A lane also runs a task that it was given before it started.
+  // The lanes can be counted as running already, because a lane also executes a task that was assigned before its
+  // thread started.
   return Atomics.exchange(i32, GLOBAL.lanesRunning, memory.lanes) === 0;
 }
 

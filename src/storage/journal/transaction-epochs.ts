@@ -1,15 +1,16 @@
 /**
- * Divides cross-shard transactions into *epochs*, as Silo does. A joint flush writes one epoch (joint-flush.ts). At
- * most two epochs are unwritten, the open one and a closed one, so an epoch is named by its parity, 0 or 1.
+ * Groups cross-shard transactions into *epochs*, as in Silo (Tu et al., SOSP 2013). A joint flush writes one epoch
+ * (joint-flush.ts). At most two epochs are unwritten, the open one and a closed one, so an epoch is identified by its
+ * parity, 0 or 1.
  *
  *   publisher   enterEpoch ─► publish all parts ─► leaveEpoch
  *   flusher     closeEpoch ─► write the parts ─► retireEpoch         under the lock GLOBAL.flush
  *
- * The protocol is a writer-reader phaser. Publishers never wait, and a flusher waits only for publishers that entered
- * before it closed the epoch, however many follow.
+ * The protocol is a writer-reader phaser. Publishers never wait. A flusher waits only for publishers that entered
+ * before it closed the epoch, regardless of how many enter later.
  *
  * Invariant: a publisher holds all its latches from `enterEpoch` on. So in each journal, all parts of the closed epoch
- *            precede all parts of the open epoch.
+ * precede all parts of the open epoch.
  */
 import { GLOBAL } from './journal-memory.ts';
 
@@ -18,7 +19,7 @@ export const STILL_PUBLISHING = -1;
 /** The counters advance by 2, because the low bit of GLOBAL.txBegun is the open epoch. They wrap around. */
 const STEP = 2;
 
-/** Begins the publication of a transaction, and returns its epoch. `words` has the GLOBAL words. */
+/** Begins the publication of a transaction, and returns its epoch. `words` is the array that GLOBAL indexes. */
 export function enterEpoch(words: Int32Array): number {
   return Atomics.add(words, GLOBAL.txBegun, STEP) & 1;
 }
@@ -41,7 +42,7 @@ export function closeEpoch(words: Int32Array): number {
   return Atomics.load(words, GLOBAL.txEnded + epoch) === begun ? epoch : STILL_PUBLISHING;
 }
 
-/** Notes that the closed epoch is in the files. */
+/** Marks the closed epoch as written, so that the next epoch can be closed. */
 export function retireEpoch(words: Int32Array): void {
   words[GLOBAL.hasClosedEpoch] = 0;
 }

@@ -1,4 +1,4 @@
-/** The types of values that this thread knows. */
+/** The value types that are registered in this thread, indexed by type id. */
 
 import type { RdbReader } from '../types/encodings/rdb-reader.ts';
 import type { DataType } from './data-type.ts';
@@ -15,10 +15,13 @@ const byId: (DataType | undefined)[] = [];
 const byModuleId = new Map<bigint, DataType>();
 const byRdbType = new Map<number, DataType>();
 
-/** The types by their ids, with gaps. */
+/** The registered value types, indexed by type id. Unused ids are `undefined`. */
 export const DATA_TYPES: readonly (DataType | undefined)[] = byId;
 
-/** Registers types. Every thread that uses values must have added the same ones before it opens a keyspace. */
+/**
+ * Registers value types. Every thread that accesses values must register the same types before it opens a keyspace.
+ * Throws if a type id is invalid, or if a type id or RDB type is already registered.
+ */
 export function addDataTypes(types: readonly DataType[]): void {
   for (const type of types) {
     const { id, name, rdbTypes } = type;
@@ -32,7 +35,7 @@ export function addDataTypes(types: readonly DataType[]): void {
   }
 }
 
-/** Returns the ids of all forms of a module's value that the type reads. */
+/** Returns the ids of all Redis module value formats that the type can read. */
 export function moduleIdsOf({ moduleId, otherModuleIds = [] }: DataType): bigint[] {
   return moduleId === undefined ? [] : [moduleId, ...otherModuleIds];
 }
@@ -45,7 +48,7 @@ export function featureTypeNames(): string[] {
   return byId.filter((type) => !CORE_TYPES.includes(type!)).map((type) => type!.name);
 }
 
-/** Returns the type of an entry that is no string. Throws if there is none. */
+/** Returns the DataType for the type id of a non-string entry. Throws if the id is not registered. */
 export function dataTypeOf(id: number): DataType {
   const type = byId[id];
   if (type === undefined) throw new Error(`there is no type of values with the id ${id}`);
@@ -58,25 +61,28 @@ export function typeName(id: number): string {
 }
 
 /**
- * Returns the type that reads this form, which is not that of strings. Throws UnknownRdbError with advice if there is
- * none.
+ * Returns the DataType that reads the non-string RDB type `rdbType`. If none is registered, throws an UnknownRdbError
+ * whose message advises the user.
  */
 export function dataTypeReading(rdbType: number, from: RdbReader): DataType {
   return readerOf(rdbType, from) ?? refuseRdbType(rdbType, from);
 }
 
-/** The values of all modules have one form, and begin with the id of their type. `from` stays before it. */
+/**
+ * Looks up the DataType for an RDB type. All module values share one RDB type and begin with their module id, which is
+ * peeked without advancing `from`.
+ */
 function readerOf(rdbType: number, from: RdbReader): DataType | undefined {
   if (rdbType !== RDB_TYPE.moduleValue) return byRdbType.get(rdbType);
   return byModuleId.get(from.peekBigLength());
 }
 
-/** Returns true if the value at `from`, which has this form, can be read. */
+/** Returns true if a registered type can read the value at `from`, whose RDB type is `rdbType`. */
 export function isKnownRdbType(rdbType: number, from: RdbReader): boolean {
   return rdbType === RDB_TYPE.string || readerOf(rdbType, from) !== undefined;
 }
 
-/** Moves `from` behind a value of any form. */
+/** Advances `from` past a value of any supported RDB type. */
 export function skipRdbValue(rdbType: number, from: RdbReader): void {
   if (rdbType === RDB_TYPE.string) from.skipString();
   else dataTypeReading(rdbType, from).skip(rdbType, from);

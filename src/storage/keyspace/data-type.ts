@@ -1,7 +1,7 @@
 /**
- * Everything that the core needs to know of a type of values, in one object. With it, a key of the type can be deleted,
- * expired, evicted, renamed, copied, dumped, saved, replicated, migrated and read from a snapshot. Strings have no such
- * object: they lie in their entries.
+ * The operations that the core requires of a value type. They let the core delete, expire, evict, rename, copy, dump,
+ * save, replicate and migrate a key of the type, and read it from a snapshot. Strings have no DataType, because they
+ * are stored in their entries.
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -16,50 +16,58 @@ import type { Keyspace } from './keyspace.ts';
 import type { Dialect } from './rdb/dialects.ts';
 
 export interface DataType {
-  /** The number in the entry of a key, from 1 to 15. */
+  /** The type id that is stored in the entry of a key, from 1 to 15. */
   readonly id: number;
   /** The reply of the command TYPE. */
   readonly name: string;
   /**
-   * The forms in files and payloads that `read` and `skip` take: RDB_TYPE numbers, or further ones below the opcodes.
+   * The RDB types in files and DUMP payloads that `read` and `skip` accept: RDB_TYPE numbers, or additional numbers
+   * below the RDB opcodes.
    */
   readonly rdbTypes: readonly number[];
   /**
-   * The id of its values if they have the form of a Redis module (`moduleId`). They begin with it, also for `read` and
-   * `skip`.
+   * The module id (see the function `moduleId`), if values are serialized in the format of a Redis module. A serialized
+   * value begins with this id, and `read` and `skip` must consume it.
    */
   readonly moduleId?: bigint;
-  /** The ids of further forms that `read` and `skip` take, such as those of other servers. */
+  /** The module ids of additional formats that `read` and `skip` accept, such as the formats of other servers. */
   readonly otherModuleIds?: readonly bigint[];
   /** Creates the object that works on this type's values in one shard. */
   open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits): ValueKind;
   /**
-   * Creates a writer. It must read blocks only through views from `blocks.another()`, which may show an earlier moment.
+   * Creates a writer that serializes values to RDB. The writer must read blocks only through views from
+   * `blocks.another()`, which may show a snapshot of an earlier point in time.
    */
   writer(blocks: BlockView, out: RdbWriter): StructureWriter;
   /** Reads a whole value into `sink`. Throws DamagedRdbError. */
   read(rdbType: number, from: RdbReader, sink: ValueSink): void;
-  /** Does the same, and yields between the elements. Returns null for a form that only small values have. */
+  /** Like `read`, but yields between elements. Returns null for an RDB type that is used only for small values. */
   readInSteps(rdbType: number, from: RdbReader, sink: ValueSink): Iterable<void> | null;
-  /** Moves `from` behind a value. */
+  /** Advances `from` past a value without loading it. */
   skip(rdbType: number, from: RdbReader): void;
-  /** Says how a value with this encoding is copied for CLIENT SNAPSHOT. COPY and RENAME use `block`, too. */
+  /**
+   * Returns the method by which a value with this encoding is copied for CLIENT SNAPSHOT. COPY and RENAME also use the
+   * method `block`.
+   */
   copy(encoding: number): CopyMethod;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: number): void;
   /**
-   * Moves the blocks of a value out of sparse slabs, with the methods of `mover`. Returns true if a loop of `mover` was
-   * interrupted; the next step then calls it again. The keyspace moves the root block itself, so no block of the value
-   * may refer to the root.
+   * Moves the blocks of a value out of sparse slabs, using the methods of `mover`. Returns true if a loop of `mover`
+   * was interrupted; the next step then calls `defragment` again. The keyspace moves the root block itself, so no block
+   * of the value may refer to the root.
    */
   defragment(ks: Keyspace, root: number, encoding: number, mover: BlockMover): boolean;
 }
 
-/** Writes one value at a time. */
+/** Serializes non-string values to RDB, one value at a time. */
 export interface StructureWriter {
-  /** Returns the form that `begin` will write. */
+  /** Returns the RDB type that `begin` will write for this value and dialect. */
   rdbType(root: number, encoding: number, dialect: Dialect): number;
-  /** Returns true if that form lacks data of the value. A type that all dialects can hold need not have it. */
+  /**
+   * Returns true if serializing the value in this dialect loses data. A type that every dialect represents fully can
+   * omit this method.
+   */
   isLossy?(root: number, encoding: number, dialect: Dialect): boolean;
   /** Begins to write a value. Returns true if `step` must write the rest. */
   begin(root: number, encoding: number, dialect: Dialect): boolean;
@@ -73,30 +81,37 @@ export interface Structure {
   readonly encoding: number;
 }
 
-/** Takes a value while it is read. */
+/** Receives a value while it is deserialized from RDB. */
 export interface ValueSink extends Structure {
   readonly ks: Keyspace;
-  /** True if a large encoding must stay although the value is small. */
+  /**
+   * True if a value that was serialized in a large encoding must keep that encoding, even if it would fit a compact
+   * one.
+   */
   readonly keepsForm: boolean;
-  /** Makes sure that an element of `bytes` fits, or throws. */
+  /** Reserves memory for an element of `bytes` bytes, or throws. */
   readonly reserve: (bytes: number) => void;
   /**
-   * Counts work that is far more than reading the bytes, and throws if a client's command may not do it (rule "one
-   * budget"). Call it only before the first allocation.
+   * Charges work that far exceeds the cost of reading the bytes to the command's budget, and throws if a client's
+   * command exceeds that budget (rule "one budget"). Call it only before the first allocation.
    */
   readonly spend: (work: number) => void;
   /**
-   * Notes where the value is now. It must be called before anything that can throw or yield, so that the value can be
-   * freed.
+   * Records the current root and encoding of the partial value. It must be called before anything that can throw or
+   * yield, so that the partial value can be freed.
    */
   keep(structure: Structure): void;
 }
 
 /**
- * `block`: the root block is the whole value, and has no handles in it. `whole`: the writer's output is collected, then
- * read at once. A function creates a builder, which gets the output of each step of the writer.
+ * How a value is copied. `block`: the root block is the whole value and contains no handles, so it is copied byte for
+ * byte. `whole`: the RDB writer's output is collected, then deserialized in one call. A function: creates a
+ * CopyBuilder, which receives the output of each step of the writer.
  */
 export type CopyMethod = 'block' | 'whole' | ((to: Keyspace, rdbType: number, encoding: number) => CopyBuilder);
 
-/** Adds a piece to a copy whose root is 0 at first, and returns where the copy is now. Space for it is reserved. */
+/**
+ * Adds the next serialized chunk to a copy, whose root is 0 in the first call, and returns the copy's current root and
+ * encoding. The caller has reserved the memory.
+ */
 export type CopyBuilder = (from: RdbReader, copy: Structure) => Structure;

@@ -1,13 +1,13 @@
 /**
- * The entries of each database that have an expiry time, the earliest first: one ExpiryHeap per database of a shard.
+ * The entries that have an expiry time, ordered by that time: one ExpiryHeap per database of a shard.
  *
- * Root word per database: root of its heap, 0 = no entry has had an expiry time yet.
+ * Each database has one root word with the root of its heap. The word is 0 until an entry gets an expiry time.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { ExpiryHeap } from '../../../native-free-shm/tables/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
 
-/** Needs the shard's latch, except for `bytes`. Times are unix ms, and entries are handles in the arena. */
+/** All methods except `bytes` require the shard's latch. Times are unix ms, and entries are handles in the arena. */
 export class DatabaseExpiries {
   protected readonly arena: Arena;
   protected readonly heap: ExpiryHeap;
@@ -43,8 +43,8 @@ export class DatabaseExpiries {
   }
 
   /**
-   * Returns the expiry time at a position below `count`, for sampling: a smaller position is likely to have an earlier
-   * one.
+   * Returns the expiry time at a heap position below `count`, for sampling. Smaller positions tend to hold earlier
+   * times.
    */
   expiryAt(db: number, position: number): number {
     return this.heap.expiryAtPosition(this.roots[this.firstRoot + db], position);
@@ -88,18 +88,18 @@ export class DatabaseExpiries {
     roots[firstRoot + b] = root;
   }
 
-  /** Forgets all expiry times of a database. */
+  /** Removes all expiry times of a database and frees its heap. */
   clear(db: number): void {
     const at = this.firstRoot + db;
     const root = this.roots[at];
-    // The root word is cleared first, so that `bytes` notices the release.
+    // Clear the root word first, so that a concurrent call of `bytes` detects that the heap was freed.
     this.roots[at] = 0;
     if (root !== 0) this.heap.releaseAll(root);
   }
 
   /**
-   * Returns the size of the database's heap in bytes. It needs no latch: a heap that is dropped during the read counts
-   * as 0.
+   * Returns the size of the database's heap in bytes. Requires no latch: a heap that is freed during the read counts as
+   * 0.
    */
   bytes(db: number): number {
     const root = this.roots[this.firstRoot + db];

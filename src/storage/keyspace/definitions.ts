@@ -1,31 +1,37 @@
 /**
- * A definition is data of a feature that is no key, such as the schema of a search index: a name, and the records that
- * create it. It belongs to database 0. Snapshots, loads and swaps carry it as one text in the list of the function
- * libraries; an RDB file has it as an aux field.
+ * A definition is a feature's data that is not stored under a key, such as the schema of a search index. It consists of
+ * a name and the records that create it, and belongs to database 0. Snapshots, loads and swaps carry it as one string
+ * in the list of function libraries; an RDB file stores it as an aux field.
  */
 
 /** The name of the aux field. Other servers ignore it. */
 export const DEFINITION_AUX = 'skein-definition';
-/** The code of a library begins with the name of an engine, and no engine has this one. */
+/**
+ * The prefix of a serialized definition. The code of a function library begins with `#!` and an engine name, and no
+ * engine is called `definition`.
+ */
 const MARK = '#!definition ';
 
-/** All texts are latin1. */
+/** The name and the arguments of the records are latin1 strings. */
 export interface Definition {
   readonly name: string;
   readonly records: readonly (readonly string[])[];
 }
 
-/** Returns the text that carries a definition: a mark, and then its name and records as a JSON array. */
+/** Serializes a definition: the prefix MARK, followed by a JSON array of the name and the records. */
 export function definitionText({ name, records }: Definition): string {
   return MARK + JSON.stringify([name, ...records]);
 }
 
-/** Tells a definition from the code of a library, by the mark alone. */
+/**
+ * Returns true if the string is a serialized definition rather than the code of a function library. Checks only the
+ * prefix.
+ */
 export function isDefinitionText(text: string): boolean {
   return text.startsWith(MARK);
 }
 
-/** Reverses `definitionText`. Returns null if the text is not that of a definition. */
+/** Parses the output of `definitionText`. Returns null if the string is not a valid serialized definition. */
 export function definitionOf(text: string): Definition | null {
   if (!isDefinitionText(text)) return null;
   let parts: unknown;

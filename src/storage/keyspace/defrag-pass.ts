@@ -1,8 +1,8 @@
 /**
  * One pass of active defragmentation over the keys of a shard (rule "only the data refers to a block that moves").
  *
- * The roots, directories and pages of the databases' tables and heaps stay in their place: they are few, and INFO reads
- * them without the latch. Hidden databases and dropped values are left out, because they are soon replaced or freed.
+ * The roots, directories and pages of the databases' tables and heaps are not moved: they are few, and INFO reads them
+ * without the latch. Hidden databases and dropped values are skipped, because they are soon replaced or freed.
  */
 import { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { dataTypeOf } from './data-type-table.ts';
@@ -15,12 +15,12 @@ import type { Keyspace } from './keyspace.ts';
  */
 export class DefragPass {
   readonly mover: BlockMover;
-  /** The numbers of keys of which some block was moved, and of the others. */
+  /** The number of keys with at least one moved block (hits), and of keys with none (misses). */
   keyHits = 0;
   keyMisses = 0;
   private readonly ks: Keyspace;
   private db = 0;
-  /** The hits of the mover before the present key. */
+  /** The value of `mover.hits` before the current key was visited. */
   private hitsBefore = 0;
 
   constructor(ks: Keyspace) {

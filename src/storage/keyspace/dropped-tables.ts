@@ -1,13 +1,13 @@
 /**
- * The tables of flushed databases: their entries are freed in steps. All state is in root words of the shard, under its
- * latch:
+ * The hash tables of flushed databases, whose entries are freed incrementally. All state is stored in root words of the
+ * shard and protected by its latch:
  *
  *   [number of tables | root | database | root | database …]        DROPPED_TABLE_WORDS
  */
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Values } from './values.ts';
 
-/** When there are this many, another table is freed at once. */
+/** The maximum number of tables that wait to be freed. Any additional table is freed synchronously. */
 const MAX_TABLES = 64;
 const BUCKETS_PER_STEP = 1024;
 export const DROPPED_TABLE_WORDS = 1 + 2 * MAX_TABLES;
@@ -21,7 +21,7 @@ export class DroppedTables {
   private readonly roots: Int32Array;
   private readonly at: number;
   private readonly visit: (entry: number) => void;
-  /** The database that the entries were in. */
+  /** The database that contained the entries that are being freed. */
   private db = 0;
 
   /** `at` is the index of the first root word. `release` frees an entry of a database, and its value. */
@@ -42,7 +42,9 @@ export class DroppedTables {
     };
   }
 
-  /** Takes over the table of flushed database `db`; returns the number of its entries. */
+  /**
+   * Takes ownership of the table of the flushed database `db`, in order to free it. Returns the number of its entries.
+   */
   add(root: number, db: number): number {
     const entries = this.table.count(root);
     const tables = this.roots[this.at];
@@ -72,7 +74,7 @@ export class DroppedTables {
     return tables > 1;
   }
 
-  /** Takes the dropped keys off their accounts, after the memory rules have changed. */
+  /** Marks the dropped keys as charged to no account. Called after the memory rules have changed. */
   leaveAccounts(): void {
     for (let table = 1; table <= this.roots[this.at]; table++) this.roots[this.at + 2 * table] = NO_DATABASE;
   }

@@ -1,9 +1,9 @@
 /**
- * Creates, reads and changes the arena blocks of entries (layout: entry.ts). Knows no database: keyspace.ts links
- * entries into tables and expiry heaps.
+ * Creates, reads and modifies the arena blocks of entries (layout: entry.ts). This module is independent of databases:
+ * keyspace.ts links entries into tables and expiry heaps.
  *
- * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf,
- * kStart and kEnd. Registers are valid until the next allocation or release.
+ * Byte ranges are returned in fields called registers: `value` fills the v registers (vBuf, vView, vStart, vEnd), and
+ * `key` fills the k registers (kBuf, kStart, kEnd). Registers are valid until the next allocation or release.
  */
 
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
@@ -41,22 +41,22 @@ import { sizeClass } from './key-sizes.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
 import { isInternalKey } from './own-keys.ts';
 
-/** The max number of spare bytes that a growing string gets. */
+/** The maximum spare capacity, in bytes, that is allocated for a growing string. */
 const MAX_SPARE_BYTES = 1 << 20;
 
 /** One thread's access to the entries of a shard, under its latch. `h` is the handle of an entry, and must not be 0. */
 export class EntryBlocks {
   readonly arena: Arena;
-  /** The usage of a key that is used now (KeyUsage.clockAt). */
+  /** The usage bits for a key that is accessed at the current time (KeyUsage.clockAt). */
   clock = 0;
   readonly usage: KeyUsage;
-  /** The bytes of a string value. */
+  /** The result of `value`: the string is vBuf[vStart, vEnd). */
   vBuf: Buffer;
   /** The same bytes as vBuf. */
   vView: DataView;
   vStart = 0;
   vEnd = 0;
-  /** The bytes of a key. */
+  /** The result of `key`: the key is kBuf[kStart, kEnd). */
   kBuf: Buffer;
   kStart = 0;
   kEnd = 0;
@@ -97,7 +97,7 @@ export class EntryBlocks {
     this.kEnd = this.kStart + keyBytesOf(i32, base >> 2, meta);
   }
 
-  /** Returns true if the entry has an internal key (own-keys.ts). It keeps the registers. */
+  /** Returns true if the entry's key is an internal key (own-keys.ts). Does not modify the registers. */
   isInternal(h: number): boolean {
     const segment = h >>> SEGMENT_SHIFT;
     const base = (h & OFFSET_MASK) << 4;
@@ -114,7 +114,7 @@ export class EntryBlocks {
     return expiryOf(i32, w, i32[w + WORD_META]);
   }
 
-  // ---- usage bits (key-usage.ts). No snapshot and no undo needs the old ones, so there is no willChange.
+  // ---- usage bits (key-usage.ts). Neither snapshots nor undo need the old bits, so willChange is not called.
 
   /** Records that a command reads the value. */
   touch(h: number): void {
@@ -137,7 +137,10 @@ export class EntryBlocks {
     i32[w] = (i32[w] & ~CLOCK_MASK) | (next & CLOCK_MASK);
   }
 
-  /** Returns how often the key is used, 0 … 255 on a logarithmic scale. It is valid only under an LFU policy. */
+  /**
+   * Returns the key's LFU counter: its access frequency from 0 to 255, on a logarithmic scale. Valid only under an LFU
+   * policy.
+   */
   frequency(h: number): number {
     return this.usage.frequencyOf(this.clockOf(h), this.clock);
   }
@@ -270,7 +273,7 @@ export class EntryBlocks {
     return oldBytes;
   }
 
-  /** Gives a LARGE value another length, which is still LARGE. Bytes beyond the old length are undefined. */
+  /** Resizes a LARGE string to a length that is also LARGE. Bytes beyond the old length are undefined. */
   protected resizeLarge(h: number, block: number, oldBytes: number, newBytes: number): void {
     const arena = this.arena;
     const i32 = arena.i32[h >>> SEGMENT_SHIFT];
@@ -279,7 +282,7 @@ export class EntryBlocks {
     if (arena.fits(block, newBytes) && !arena.isPinned(block)) {
       arena.willChange(block);
     } else {
-      // A growing string gets spare bytes, so that n APPENDs copy O(n) bytes in all.
+      // Over-allocate for a growing string, to amortize the copying over repeated APPENDs.
       const capacity = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
       const next = arena.allocate(capacity);
       arena.buf[block >>> SEGMENT_SHIFT].copy(
@@ -308,13 +311,13 @@ export class EntryBlocks {
     );
   }
 
-  /** Returns the class in which an entry of any type is counted (key-sizes.ts). */
+  /** Returns the size class (key-sizes.ts) of an entry of any type. */
   sizeClassOf(h: number): number {
     if (this.typeOf(h) === TYPE_STRING) return sizeClass(this.valueBytes(h));
     return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
   }
 
-  /** Stores the root, encoding and size class of a structure in its entry. Returns the size class that it had. */
+  /** Stores the root, encoding and size class of a structure in its entry. Returns the previous size class. */
   protected writeStructure(h: number, root: number, encoding: number, sizeClass: number): number {
     const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
@@ -363,8 +366,8 @@ export class EntryBlocks {
   }
 
   /**
-   * Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or
-   * structure. It changes the v registers.
+   * Allocates a shallow copy of the entry with another key and expiry time. Both entries then refer to the same LARGE
+   * value or structure. Overwrites the v registers.
    */
   protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
     const type = this.typeOf(h);
@@ -401,7 +404,7 @@ export class EntryBlocks {
     else copyByView(this.arena.view[segment], toStart, this.views.of(from), fromStart, length);
   }
 
-  /** Copies bytes to the v registers. */
+  /** Copies bytes into the string value that the v registers point to. */
   protected fillValue(from: Buffer, fromStart: number, length: number): void {
     if (length > MAX_VIEW_COPY) from.copy(this.vBuf, this.vStart, fromStart, fromStart + length);
     else copyByView(this.vView, this.vStart, this.views.of(from), fromStart, length);

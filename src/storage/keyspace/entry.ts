@@ -38,7 +38,7 @@ export const MAX_KEY_BYTES = 0xfffffe;
 export const TYPE_SHIFT = 24;
 export const TYPE_MASK = 15;
 export const HAS_EXPIRY = 1 << 28;
-/** APPEND, SETRANGE or SETBIT changed the string: OBJECT ENCODING returns raw. */
+/** Set if APPEND, SETRANGE or SETBIT has modified the string, so that OBJECT ENCODING returns `raw`. */
 export const RAW = 1 << 29;
 export const LARGE = 1 << 30;
 const SHORT = 1 << 31;
@@ -52,12 +52,14 @@ const SHORT_KEY_SHIFT = 24;
 const MAX_SHORT_VALUE_BYTES = 0xfff;
 const SHORT_EXPIRY_SHIFT = 12;
 const SHORT_EXPIRY_MASK = 0xfff;
-/** This unix time in ms is in the year 2527. */
+/** The latest expiry time that the short header can store, in unix ms (the year 2527). */
 const MAX_SHORT_EXPIRY_MS = 2 ** 44 - 1;
 const TWO_32 = 4294967296;
 /** Longer string values have a separate block, so that RENAME, EXPIRE and growth do not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
-/** Longer copies are made outside the latch where possible (rule "nothing fails under a latch"). */
+/**
+ * Copies of more bytes than this are performed outside the latch where possible (rule "nothing fails under a latch").
+ */
 export const MAX_LATCHED_COPY_BYTES = 64 * 1024;
 
 export const CLOCK_MASK = 0xffffff;
@@ -76,16 +78,16 @@ export const TYPE_STREAM = 6;
 /** The expiry time of a key that does not expire. */
 export const NO_EXPIRY = -1;
 /**
- * The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even
- * beyond 64 bits.
+ * The latest expiry time that a key can have, in unix ms. Later times are clamped to it, because a double would round
+ * them, possibly to a value beyond the 64-bit range.
  */
 export const MAX_EXPIRY_MS = Number.MAX_SAFE_INTEGER;
-/** Pass this as the expiry time to keep that of the overwritten entry. */
+/** Pass this as the expiry time to keep the expiry time of the overwritten entry. */
 export const KEEP_EXPIRY = -2;
 
 /**
- * Returns word 1 of a new string, without its lengths. It has SHORT if the lengths and the expiry time (unix ms, or
- * NO_EXPIRY) allow it.
+ * Returns header word 1 of a new string entry, without the length bits. SHORT is set if the lengths and the expiry time
+ * (unix ms, or NO_EXPIRY) fit the short header.
  */
 export function stringMeta(keyBytes: number, valueBytes: number, expiry: number): number {
   const meta = (TYPE_STRING << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
@@ -132,12 +134,12 @@ export function valueWordOf(i32: Int32Array, w: number, meta: number): number {
   return (meta & SHORT) !== 0 ? meta & MAX_SHORT_VALUE_BYTES : i32[w + WORD_VALUE];
 }
 
-/** Returns true if the header can describe a value of this length behind the key. */
+/** Returns true if an entry with this header can store a value of this length inline, after the key. */
 export function canEmbed(meta: number, valueBytes: number): boolean {
   return valueBytes <= ((meta & SHORT) !== 0 ? MAX_SHORT_VALUE_BYTES : MAX_EMBEDDED_BYTES);
 }
 
-/** Stores `meta` with another length of the string. A value behind the key needs `canEmbed`. */
+/** Stores `meta` and a new string length in the header. For an inline value, `canEmbed` must be true. */
 export function writeValueBytes(i32: Int32Array, w: number, meta: number, valueBytes: number): void {
   if ((meta & SHORT) !== 0) {
     i32[w + WORD_META] = (meta & ~MAX_SHORT_VALUE_BYTES) | valueBytes;
@@ -154,12 +156,12 @@ export function expiryOf(i32: Int32Array, w: number, meta: number): number {
   return ((meta >>> SHORT_EXPIRY_SHIFT) & SHORT_EXPIRY_MASK) * TWO_32 + (i32[w + SHORT_WORD_EXPIRY_LOW] >>> 0);
 }
 
-/** Returns true if the header has the words for this expiry time, in unix ms. */
+/** Returns true if the header has space for this expiry time, in unix ms. */
 export function canHoldExpiry(meta: number, expiry: number): boolean {
   return (meta & HAS_EXPIRY) !== 0 && ((meta & SHORT) === 0 || expiry <= MAX_SHORT_EXPIRY_MS);
 }
 
-/** Stores an expiry time in unix ms. It needs `canHoldExpiry`. */
+/** Stores an expiry time in unix ms. `canHoldExpiry` must be true. */
 export function writeExpiry(i32: Int32Array, w: number, expiry: number): void {
   const meta = i32[w + WORD_META];
   const high = Math.floor(expiry / TWO_32);

@@ -1,4 +1,4 @@
-/** What the names of the eviction policies mean: values of maxmemory-policy, and of a rule of memory-rule. */
+/** Parses the names of eviction policies, as used in `maxmemory-policy` and in the rules of `memory-rule`. */
 import { USAGE } from './key-usage.ts';
 
 /** How a policy chooses a key. */
@@ -7,7 +7,7 @@ export const CHOICE = { none: 0, usage: 1, random: 2, expiry: 3 } as const;
 export interface EvictionPolicy {
   /** One of CHOICE. */
   readonly choice: number;
-  /** It evicts only keys with an expiry time. */
+  /** True if the policy evicts only keys with an expiry time. */
   readonly onlyVolatile: boolean;
   /** How the use of keys must be recorded for CHOICE.usage: one of USAGE. */
   readonly usage: number;
@@ -15,7 +15,7 @@ export interface EvictionPolicy {
 
 const USAGES: Readonly<Record<string, number>> = { lru: USAGE.recency, lrm: USAGE.modification, lfu: USAGE.frequency };
 
-/** Returns the meaning of a policy name such as `volatile-lru`. An unknown name evicts nothing. */
+/** Parses a policy name such as `volatile-lru`. An unknown name yields a policy that evicts nothing. */
 export function evictionPolicy(name: string): EvictionPolicy {
   const [which, how = ''] = name.split('-');
   const onlyVolatile = which === 'volatile';

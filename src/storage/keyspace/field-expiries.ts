@@ -31,7 +31,8 @@ const ROOT_ENTRY = 3;
 const TIMED = HASH_ENCODING.timed;
 
 /**
- * Its heap holds the roots of the hashes, but `attach`, `detach`, `moved` and `firstEntry` work with entries of keys.
+ * The heap stores the root blocks of hashes, but `attach`, `detach`, `moved` and `firstEntry` take or return the
+ * entries of their keys.
  */
 export class FieldExpiries extends DatabaseExpiries {
   private readonly hashes: Hashes;
@@ -88,8 +89,9 @@ export class FieldExpiries extends DatabaseExpiries {
   }
 
   /**
-   * Updates the heap after expiry times of fields of entry `h` have changed; its hash is open. A hash without expiry
-   * times gets the encoding without them: the caller stores its root and encoding in the entry.
+   * Updates the heap after field expiry times of entry `h` have changed. The hash must be open in `hashes`. If no field
+   * has an expiry time any more, the hash is converted to the encoding without expiry times; the caller must store its
+   * root and encoding in the entry.
    */
   settle(db: number, h: number): void {
     const { hashes } = this;
@@ -106,7 +108,7 @@ export class FieldExpiries extends DatabaseExpiries {
     else if (this.expiryAt(db, position) !== expiry) this.update(db, position, expiry);
   }
 
-  /** Returns the entry of the hash whose field is due first, or 0. */
+  /** Returns the entry of the hash that contains the field with the earliest expiry time, or 0. */
   override firstEntry(db: number): number {
     const root = super.firstEntry(db);
     return root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_ENTRY];

@@ -1,20 +1,21 @@
 /**
- * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database
- * (src/engine/api/rules/memory-rules.ts).
+ * Memory accounting per memory rule, for the keys of one shard. A rule matches a key pattern or a database
+ * (src/engine/api/rules/memory-rules.ts). Each account is a Float64 byte count, stored after the root words of the
+ * shard:
  *
- *   account 0  tables, expiry heaps and other memory that is no key's
- *           1  keys without a rule
- *           2  keys of the first rule, and so on                               Float64 each, behind the root words of the shard
+ *   account 0  tables, expiry heaps and other memory that belongs to no key
+ *           1  keys that match no rule
+ *           2  keys of the first rule, and so on
  *
- * The arena charges each allocation and release to `arena.account`, so this must be the account of the key that is
- * changed. Without rules it charges nothing.
+ * The arena charges each allocation and release to `arena.account`, which must therefore be the account of the key that
+ * is being modified. Without rules, the arena charges nothing.
  *
- * Invariant 1: between operations an account has the bytes that Keyspace.memoryOf returns for its keys, and those of
- *              its deleted values that are not freed yet.
+ * Invariant 1: between operations, an account equals the sum of Keyspace.memoryOf over its keys, plus the bytes of its
+ * deleted values that are not yet freed.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 
-/** How many rules there can be. */
+/** The maximum number of memory rules. */
 export const MAX_RULES = 30;
 export const NO_KEY = 0;
 const WITHOUT_RULE = 1;
@@ -54,7 +55,7 @@ export class KeyAccounts {
     return rule < 0 ? WITHOUT_RULE : FIRST_RULE + rule;
   }
 
-  /** Charges what is allocated and released from now on to key buf[start, end). */
+  /** Charges subsequent allocations and releases to the account of key buf[start, end). */
   charge(db: number, buf: Uint8Array, start: number, end: number): void {
     if (this.rules !== null) this.arena.account = this.of(db, buf, start, end);
   }
@@ -72,7 +73,10 @@ export class KeyAccounts {
     this.bytes.fill(0);
   }
 
-  /** Returns the bytes of the keys of a rule, or for -1 of the keys without a rule. It is a plain read. */
+  /**
+   * Returns the bytes of the keys that match a rule, or of the keys that match no rule if `rule` is -1. Requires no
+   * latch.
+   */
   bytesOf(rule: number): number {
     return this.bytes[FIRST_RULE + rule];
   }

@@ -10,7 +10,7 @@ export const EVENT_CLASS = {
   evicted: 1 << 9,
   stream: 1 << 10,
   miss: 1 << 11,
-  /** The events of the types that Redis has in modules. */
+  /** Events of the types that Redis implements as modules. */
   module: 1 << 13,
   newKey: 1 << 14,
   overwritten: 1 << 15,
@@ -80,7 +80,10 @@ export const STREAM_EVENT = keyEvents(stream, [
   ...(['xadd', 'xdel', 'xtrim', 'xsetid', 'xgroup-create', 'xgroup-createconsumer', 'xgroup-delconsumer'] as const),
   ...(['xgroup-destroy', 'xgroup-setid'] as const),
 ]);
-/** Events that no command names: expiry, eviction, the creation or replacement of any key, a read of an absent key. */
+/**
+ * Events that are not specific to a command: expiry, eviction, the creation or replacement of a key, and a read of a
+ * missing key.
+ */
 export const LIFE_EVENT = {
   ...keyEvents(EVENT_CLASS.expired, ['expired']),
   ...keyEvents(EVENT_CLASS.evicted, ['evicted']),

@@ -1,20 +1,21 @@
 /**
- * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed
- * since it read them. The keyspace only notes names, so a write never runs code of the index. The index takes them when
- * it likes, and reads the present values.
+ * A shard's support for a secondary index: a separate arena, and a queue with the names of the keys of database 0 that
+ * have changed since the index read them. The keyspace only enqueues names, so a write never runs index code. The index
+ * dequeues the names later and reads the current values.
  *
  *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors | progress |
  *            | Float64 for each memory rule: the bytes that the index has charged to it |
  *   prefixes | count | where each ends, after the end of these words | their bytes, in ascending order |
  *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
  *
- * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's
- * latch.
+ * The arena is separate from the data arena, so snapshots and the undo of scripts copy none of it. Methods require the
+ * shard's latch unless noted otherwise.
  *
- * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken
- *              after its last change.
- * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then
- *              read all keys again.
+ * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was dequeued
+ * after its last change.
+ *
+ * Invariant 2: anything that would violate invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must
+ * then rescan all keys.
  */
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
@@ -35,15 +36,20 @@ const TAKEN = 6;
 const RESETS = 7;
 const ROOT = 8;
 const CURSOR_ROOT = 9;
-/** How far the index is with the first name of the queue. It is 0 until it has begun. */
+/**
+ * The word that stores the index's progress on the key at the head of the queue. It is 0 until the index starts on that
+ * key.
+ */
 const PROGRESS = 10;
 const WORDS = 12;
 const ENTRY = { hash: 0, keyBytes: 1, next: 2 } as const;
 const KEY_AT = 12;
-/** The queue may have this many names more than twice the keys. Beyond that, reading all keys again is less work. */
+/**
+ * The queue is limited to twice the number of keys plus this many names. Beyond that, rescanning all keys is cheaper.
+ */
 const SPARE_NAMES = 100_000;
 
-/** A name as a range of bytes, with its hash. */
+/** The name of a queued key as a byte range, with its hash. */
 export interface NotedKey {
   readonly hash: number;
   readonly buf: Buffer;
@@ -61,18 +67,18 @@ export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
   return { words: new SharedArrayBuffer(WORDS * 4 + MAX_RULES * 8), arena: createArenaIn(pool) };
 }
 
-/** One thread's view of a shard's queue and index arena. It notes nothing until `follow` is called. */
+/** One thread's view of a shard's change queue and index arena. No changes are recorded until `follow` is called. */
 export class KeyIndex {
-  /** It counts for maxmemory. */
+  /** The memory of the index. It counts towards maxmemory. */
   readonly arena: Arena;
   /**
-   * The index sets this when it reads keys. An operation that is undone afterwards resets it, because it may have seen
+   * Set by the index when it reads keys. If the operation is then undone, the index is reset, because it may have read
    * the undone changes.
    */
   hasReadKeys = false;
   /**
-   * Lets the index drop a key that has just been removed, so that eviction sees the memory that it has freed. The index
-   * sets it in each thread.
+   * A callback that removes a just-deleted key from the index, so that eviction observes the freed memory immediately.
+   * The index sets the callback in each thread.
    */
   dropKey: ((key: Buffer) => void) | null = null;
   private readonly words: Int32Array;
@@ -95,7 +101,7 @@ export class KeyIndex {
     this.words[ROOT] = handle;
   }
 
-  /** A handle in `arena` for results of queries that clients read in parts, or 0. */
+  /** A handle in `arena` for the query results that clients read through cursors, or 0. */
   get cursorRoot(): number {
     return this.words[CURSOR_ROOT];
   }
@@ -108,7 +114,7 @@ export class KeyIndex {
     return this.words[TYPES] !== 0;
   }
 
-  /** A number that changes with each `reset` that ends following. It may be read without the latch. */
+  /** The number of calls of `reset` that stopped change tracking. It may be read without the latch. */
   get resets(): number {
     return this.words[RESETS];
   }
@@ -118,7 +124,10 @@ export class KeyIndex {
     return (this.words[ADDED] - this.words[TAKEN]) | 0;
   }
 
-  /** The present end of the queue, for `hasTaken`. */
+  /**
+   * The sequence number of the current end of the queue. Pass it to `hasTaken` to check whether all names up to here
+   * were dequeued.
+   */
   get end(): number {
     return this.words[ADDED];
   }
@@ -128,8 +137,9 @@ export class KeyIndex {
   }
 
   /**
-   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. The
-   * prefixes ascend, and none begins with another. Returns false, and changes nothing, if there is no memory.
+   * Starts to record changes of keys that match one of the prefixes and one of the types. `types` is a bit mask with
+   * bit n for type id n. The prefixes must be in ascending order, and none may be a prefix of another. Returns false,
+   * and changes nothing, if memory is exhausted.
    */
   follow(types: number, prefixes: readonly Buffer[]): boolean {
     const { arena, words } = this;
@@ -146,7 +156,7 @@ export class KeyIndex {
     return true;
   }
 
-  /** Ends following. The names in the queue stay until they are taken. */
+  /** Stops recording changes. Names that are already queued remain until they are dequeued. */
   reset(): void {
     const { words } = this;
     if (words[TYPES] === 0) return;
@@ -161,7 +171,7 @@ export class KeyIndex {
     return this.ruleBytes[rule];
   }
 
-  /** Adds to the bytes of a rule. A `reset` takes all of them back. */
+  /** Charges index memory to a memory rule. `reset` clears all charges. */
   charge(rule: number, bytes: number): void {
     this.ruleBytes[rule] += bytes;
   }
@@ -171,7 +181,9 @@ export class KeyIndex {
   }
 
   /**
-   * Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database.
+   * Enqueues the changed key buf[start, end), if it matches a prefix and is not already waiting. The caller has checked
+   * `followsType`. `keys` is the number of keys in the database. Calls `reset` if the queue is too long or memory is
+   * exhausted.
    */
   record(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
     const { arena, table, words } = this;
@@ -202,7 +214,7 @@ export class KeyIndex {
     return first.end - first.start === end - start && equalBytes(first.buf, first.start, buf, start, end - start);
   }
 
-  /** Returns true if the name is in the queue, and the index has not begun with it. */
+  /** Returns true if the name is in the queue and the index has not started to process it. */
   private isUntouched(hash: number, buf: Buffer, start: number, end: number): boolean {
     const { words } = this;
     return words[FIRST] !== 0 && this.table.find(words[TABLE], hash, buf, start, end) !== 0;
@@ -223,9 +235,9 @@ export class KeyIndex {
   }
 
   /**
-   * Lets `visit` work on the oldest name of the queue, which must not be empty. It must not keep the bytes. If it
-   * returns null, the name is removed. Otherwise the next call, on any thread, gets the number that it has returned;
-   * the first gets 0. A change in between notes the key again.
+   * Calls `visit` for the oldest name in the queue, which must not be empty. `visit` must not retain the bytes. If
+   * `visit` returns null, the name is dequeued. Otherwise the returned number is passed as `progress` to the next call,
+   * on any thread; the first call receives 0. A key that changes between two calls is enqueued again.
    */
   takeSome(visit: (key: NotedKey, progress: number) => number | null): void {
     const { arena, words } = this;
@@ -242,7 +254,7 @@ export class KeyIndex {
     arena.release(entry);
   }
 
-  /** Frees the table of an empty queue. Taking the names has shrunk it. */
+  /** Frees the hash table if the queue is empty. This is cheap, because the table has shrunk as names were dequeued. */
   freeQueue(): void {
     const { words } = this;
     if (words[FIRST] !== 0 || words[TABLE] === 0) return;

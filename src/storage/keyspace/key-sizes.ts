@@ -1,15 +1,15 @@
 /**
- * How many keys of a shard have which size, for INFO keysizes: bytes of strings, elements of lists, sets, sorted sets
- * and hashes.
+ * A histogram of the value sizes in a shard, for INFO keysizes: bytes for strings, and elements for lists, sets, sorted
+ * sets and hashes.
  *
- *   Int32 for each database, type and size class. Class 0 is the size 0, and class c has the sizes from 2^(c - 1) up to
- *   2^c - 1. One more word per database counts the internal keys (own-keys.ts).
+ * There is one Int32 per database, type and size class. Class 0 is size 0, and class c covers the sizes from 2^(c - 1)
+ * to 2^c - 1. One more word per database counts the internal keys (own-keys.ts).
  *
- * The counts change under the shard's latch, and only when a key comes, goes or changes its class. They lie apart from
- * the root words, which each script copies for its undo.
+ * The counts change under the shard's latch, and only when a key is added, is removed or changes its class. They are
+ * stored separately from the root words, which each script copies for its undo.
  *
  * Invariant 1: between operations each linked entry of these types is counted once, in the class that
- *              EntryBlocks.sizeClassOf returns.
+ * EntryBlocks.sizeClassOf returns.
  */
 import { TYPE_HASH } from './entry.ts';
 
@@ -34,8 +34,8 @@ export class KeySizes {
   private readonly counts: Int32Array;
   private isUndoable = false;
   /**
-   * Pairs of an index and its count at `beginUndoable`, in before[0, beforeEnd). A Map would allocate in each script
-   * that makes a key.
+   * The undo log: before[0, beforeEnd) contains pairs of an index into `counts` and its count at `beginUndoable`. A Map
+   * would allocate in every script that creates a key.
    */
   private readonly before: number[] = [];
   private beforeEnd = 0;
@@ -63,12 +63,12 @@ export class KeySizes {
     return this.counts[db * DATABASE_WORDS + INTERNAL_WORD];
   }
 
-  /** Counts an internal key that comes (`keys` 1) or goes (-1). */
+  /** Counts an internal key that is added (`keys` is 1) or removed (-1). */
   addInternal(db: number, keys: number): void {
     this.set(db * DATABASE_WORDS + INTERNAL_WORD, this.internalKeys(db) + keys);
   }
 
-  /** Counts a key that comes (`keys` 1) or goes (-1). */
+  /** Counts a key that is added (`keys` is 1) or removed (-1). */
   add(db: number, type: number, sizeClass: number, keys: number): void {
     if (type >= SIZED_TYPES) return;
     const at = db * DATABASE_WORDS + type * SIZE_CLASSES + sizeClass;
@@ -107,7 +107,7 @@ export class KeySizes {
 
   // ---- rule "scripts can be undone"
 
-  /** Starts to remember the old counts. `keep` or `undo` must follow before the latch is released. */
+  /** Starts to log the old counts for `undo`. `keep` or `undo` must follow before the latch is released. */
   beginUndoable(): void {
     this.isUndoable = true;
   }

@@ -16,7 +16,7 @@ const USAGE_MASK = 0xffffff;
 const EVERY_USE = 1 << 24;
 const COUNTER_MASK = 255;
 const MINUTES_MASK = 0xffff;
-/** The counter of a new key, so that it is not evicted at once. */
+/** The initial LFU counter of a new key, so that the key is not evicted immediately (LFU_INIT_VAL in Redis). */
 const FIRST_COUNT = 5;
 
 /** Computes the usage bits of entries for the current eviction policy. */
@@ -30,12 +30,17 @@ export class KeyUsage {
   private random = 0x2545f491;
   private readonly time: Uint32Array;
 
-  /** `time` is one word that all threads share, so that no thread finds a key that was used in its future. */
+  /**
+   * `time` is one word that all threads share, so that no thread sees an access time that is later than its own clock.
+   */
   constructor(time: Uint32Array = new Uint32Array(1)) {
     this.time = time;
   }
 
-  /** The time of a use, in monotonic seconds: setting the system clock makes no key older or younger. */
+  /**
+   * The current time for access timestamps, in monotonic seconds. Changing the system clock therefore does not affect
+   * idle times.
+   */
   get seconds(): number {
     return this.time[0];
   }
@@ -49,8 +54,8 @@ export class KeyUsage {
   }
 
   /**
-   * Returns the usage value for `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With
-   * `frequency` it has one more bit, so that it differs from the bits of every key: each use counts.
+   * Returns the value of Keyspace.clock for the time `seconds`. Its low 24 bits are the usage bits of a new key. In
+   * `frequency` mode bit 24 is also set, so that the value never equals a key's usage bits and every access is counted.
    */
   clockAt(seconds: number): number {
     if (this.mode !== USAGE.frequency) return seconds & USAGE_MASK;
@@ -73,7 +78,7 @@ export class KeyUsage {
     return (r >>> 0) * (Math.max(0, count - FIRST_COUNT) * this.logFactor + 1) < 2 ** 32;
   }
 
-  /** Returns the counter, reduced for the time since the last use. */
+  /** Returns the LFU counter after applying the decay for the time since the last access. */
   frequencyOf(bits: number, now: number): number {
     const count = bits & COUNTER_MASK;
     if (this.decayMinutes === 0) return count;

@@ -70,7 +70,10 @@ export class Keyspace extends EntryBlocks {
   readonly rootCount: number;
   /** The number of databases that clients can select, at most `rootCount`. */
   readonly databases: number;
-  /** Called for each key that did not exist before, if not null. Must not change registers. */
+  /**
+   * If not null, called after a key that did not exist before has been added. The callback must not change the
+   * registers.
+   */
   onNewKey: ((ks: Keyspace, db: number, h: number) => void) | null = null;
   /** The structures of this shard, by type. */
   readonly values: Values;
@@ -80,13 +83,13 @@ export class Keyspace extends EntryBlocks {
   readonly sizes: KeySizes;
   /** The index of keys by hash slot, or null unless keys are split by slot. */
   readonly slots: SlotIndex | null;
-  /** What a secondary index needs. It is null in a keyspace that is no shard. */
+  /** The change queue and memory of the secondary index. Null in a private keyspace that is not a shard. */
   index: KeyIndex | null = null;
   private readonly dropped: DroppedTables;
 
   /**
-   * `hasher` hashes keys and the members of structures. Without `sizes`, the counts of key sizes are those of this
-   * object alone.
+   * `hasher` hashes keys and the members of structures. `sizes` is the shared memory of the key size histogram; if it
+   * is omitted, this object gets a private histogram.
    */
   constructor(
     shard: number,
@@ -149,7 +152,9 @@ export class Keyspace extends EntryBlocks {
     return this.arena.reserve(bytes, largestBytes);
   }
 
-  /** Links a new entry in place of `old` (0: none) and frees what `old` held. */
+  /**
+   * Inserts the new entry `h` into a database. If `old` is not 0, `h` replaces it, and `old` and its value are freed.
+   */
   private link(db: number, hash: number, h: number, expiry: number, old: number): void {
     if (this.index?.isFollowing === true) {
       this.markChange(db, h);
@@ -175,7 +180,7 @@ export class Keyspace extends EntryBlocks {
     if (expiry >= 0) this.expiries.add(db, expiry, h);
   }
 
-  /** Notes for the secondary index that an entry changes. It keeps the registers. */
+  /** Enqueues the entry's key as changed for the secondary index. Preserves the registers. */
   private markChange(db: number, h: number): void {
     if (db !== 0 || this.index?.followsType(this.typeOf(h)) !== true) return;
     const { kBuf, kStart, kEnd } = this;
@@ -207,7 +212,7 @@ export class Keyspace extends EntryBlocks {
     this.arena.release(h);
   }
 
-  /** Removes an entry and frees what it holds. */
+  /** Removes an entry from its database, and frees the entry and its value. */
   remove(db: number, h: number): void {
     const { arena } = this;
     const { account } = arena;
@@ -264,8 +269,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Works like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this
-   * arena (Arena.allocatePrivate). The entry takes over the block.
+   * Like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena
+   * (Arena.allocatePrivate). The entry takes ownership of the block.
    */
   setPrivate(
     db: number,
@@ -287,8 +292,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Changes the length of a string: keeps its bytes, fills growth with zeros, makes it RAW. Returns the entry, which
-   * may be another one; the v registers cover the new value, which the caller may change.
+   * Resizes a string: keeps the existing bytes, zero-fills any added bytes, and sets the RAW flag. Returns the entry,
+   * which may have been reallocated. The v registers then point to the new value, which the caller may modify.
    */
   resizeString(db: number, hash: number, h: number, newBytes: number): number {
     const oldBytes = this.valueBytes(h);
@@ -317,8 +322,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry` is unix ms or
-   * NO_EXPIRY. The entry takes over the structure. Returns the entry.
+   * Stores a structure as the value of a key. If `old` is not 0, that entry is replaced and its value is freed.
+   * `expiry` is unix ms or NO_EXPIRY. The new entry takes ownership of the structure. Returns the new entry.
    */
   createStructure(
     db: number,
@@ -350,8 +355,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Stores the root and encoding that the structure of an entry has now, and counts its new size. Call it after each
-   * change of a structure.
+   * Stores the current root and encoding of a structure in its entry, and updates the key size histogram. Call it after
+   * every change of a structure.
    */
   setStructure(db: number, h: number, root: number, encoding: number): void {
     if (this.index?.isFollowing === true) this.markChange(db, h);
@@ -364,7 +369,7 @@ export class Keyspace extends EntryBlocks {
     return type < SIZED_TYPES ? sizeClass(this.values.kind(type).count(root, encoding)) : 0;
   }
 
-  /** Throws if the counts of a database's key sizes differ from its keys. For tests and DEBUG. */
+  /** Throws if the key size histogram of a database does not match its keys. For tests and DEBUG. */
   checkSizes(db: number): void {
     const found = new KeySizes(createKeySizes(1));
     this.forEach(db, (h) => {
@@ -384,8 +389,8 @@ export class Keyspace extends EntryBlocks {
   // ---- expiry times and names
 
   /**
-   * Returns a number that falls whenever entry `h`, or a field of it, expires. Returns 0 if there is no such key at
-   * unix ms `ms`.
+   * Counts what is still unexpired in entry `h` at unix ms `ms`: the live fields of a hash, 1 for any other type, and 0
+   * if the key is missing or expired. The result therefore decreases whenever the key or one of its fields expires.
    */
   unexpiredParts(h: number, ms: number): number {
     if (h === 0 || (this.expiryOf(h) >= 0 && this.expiryOf(h) <= ms)) return 0;
@@ -426,8 +431,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, expiry
-   * time and access clock stay the same. Returns the entry.
+   * Moves an entry of any type to another key or database of this shard. The destination key must not exist. The value,
+   * expiry time and usage bits are preserved. Returns the new entry.
    */
   rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
     const { accounts, arena } = this;
@@ -459,7 +464,7 @@ export class Keyspace extends EntryBlocks {
     return this.count(db) - this.sizes.internalKeys(db);
   }
 
-  /** Returns the number of keys with an expiry time, without the internal keys, which are stored with one. */
+  /** Returns the number of keys with an expiry time, excluding internal keys, which are stored with an expiry time. */
   visibleExpiries(db: number): number {
     return Math.max(this.expiries.count(db) - this.sizes.internalKeys(db), 0);
   }
@@ -502,7 +507,10 @@ export class Keyspace extends EntryBlocks {
     if (isCounted) for (const db of [a, b]) this.countKeys(db, 1);
   }
 
-  /** Empties a database at once; `freeDropped` frees its table in steps. Returns the number of keys that were in it. */
+  /**
+   * Empties a database immediately; `freeDropped` later frees its table incrementally. Returns the number of removed
+   * keys.
+   */
   flush(db: number): number {
     if (db === 0) this.index?.reset();
     const table = this.roots[db];
@@ -516,7 +524,9 @@ export class Keyspace extends EntryBlocks {
     return this.dropped.add(table, db);
   }
 
-  /** Continues the growth or shrinking of the tables. Returns true if there is more to do. */
+  /**
+   * Continues the incremental rehashing of a table that is growing or shrinking. Returns true if there is more to do.
+   */
   rehash(steps: number): boolean {
     this.arena.account = NO_KEY;
     for (let db = 0; db < this.rootCount; db++) {
@@ -545,7 +555,7 @@ export class Keyspace extends EntryBlocks {
     this.forEach(db, (h) => this.accounts.add(this.accountOf(db, h), sign * this.memoryOf(h, 0)));
   }
 
-  /** Counts the bytes of all keys again, after a change of the memory rules. */
+  /** Recomputes the memory accounts from all keys. Called after the memory rules have changed. */
   recount(): void {
     this.accounts.clear();
     this.values.leaveAccounts();
@@ -565,7 +575,7 @@ export class Keyspace extends EntryBlocks {
     return own + (large === 0 ? 0 : this.arena.blockBytes(large));
   }
 
-  /** True if memory waits for `freeDropped`. These are plain reads, which need no latch. */
+  /** True if there is dropped memory for `freeDropped` to free. It may be read without the latch. */
   get hasDropped(): boolean {
     return this.values.objectsPending !== 0 || !this.dropped.isEmpty || this.slots?.hasDropped === true;
   }

@@ -1,12 +1,12 @@
 /**
- * Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All
- * texts are latin1.
+ * The names of keys that the server itself creates: CLIENT ONCE sessions, key histories, and slot import markers. All
+ * strings are latin1.
  */
 import { MAX_KEY_BYTES } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
 const SESSION_PREFIX = 'skein:once:';
-/** The prefix of the names of the sessions that the library begins for joined processes. */
+/** The name prefix of the CLIENT ONCE sessions that the library creates for joined processes. */
 export const JOINED_SESSION = 'joined-';
 const INTERNAL_PREFIX = SESSION_PREFIX + JOINED_SESSION;
 const MARKER_PREFIX = 'skein:slot-copy:';
@@ -16,8 +16,8 @@ const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
 /**
- * Returns the key of a CLIENT ONCE session. A hash tag in `session` decides the slot. The user's name is in hex, so no
- * two pairs give the same key.
+ * Returns the key of a CLIENT ONCE session. A hash tag in `session` determines the slot. The user name is hex-encoded,
+ * so that different pairs of session and user never yield the same key.
  */
 export function sessionKey(session: string, user: string): Buffer {
   return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
@@ -29,7 +29,7 @@ export function isSessionKey(buf: Uint8Array, start: number, end: number): boole
 }
 
 /**
- * Returns true if buf[start, end) is the session key of a joined process. The program has not asked for such keys, so
+ * Returns true if buf[start, end) is the session key of a joined process. The application did not create such keys, so
  * commands that list or count keys omit them. In all other respects they are ordinary keys.
  */
 export function isInternalKey(buf: Uint8Array, start: number, end: number): boolean {
@@ -71,7 +71,8 @@ export function keyOfHistory(name: string): string | null {
 }
 
 /**
- * Checks quickly, without making a string, whether a key can be a history. Returns false for nearly all other names.
+ * A fast pre-check for `isHistoryKey` that allocates no string. Returns true for every history key, and false for
+ * nearly all other keys.
  */
 export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
   if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
@@ -85,13 +86,16 @@ export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
   return mayBeHistoryKey(buf, start, end) && HISTORY_NAME.test(buf.toString('latin1', start, end));
 }
 
-/** The lowest positive number whose text hashes to each slot, or 0 if it is not found yet. */
+/**
+ * For each slot, the lowest positive integer whose decimal form hashes to that slot, or 0 if it has not been computed
+ * yet.
+ */
 let numbers: Int32Array | null = null;
 let lastNumber = 0;
 const digits = Buffer.alloc(8);
 const ZERO = 48;
 
-/** Returns a number whose text is a hash tag of this slot. */
+/** Returns an integer whose decimal form, used as a hash tag, maps a key to this slot. */
 export function numberInSlot(slot: number): number {
   numbers ??= new Int32Array(SLOTS);
   while (numbers[slot] === 0) {

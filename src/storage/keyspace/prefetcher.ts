@@ -1,10 +1,10 @@
 /**
- * Loads the memory that several commands are about to use into the processor's caches: first the table buckets of all
- * keys, then their likely entries, then the roots of their structures. A single look-up waits two or three times for
- * memory; here many loads run in parallel.
+ * Prefetches the memory that several commands are about to use into the CPU caches: first the table buckets of all
+ * keys, then their likely entries, then the roots of their structures. A single lookup stalls on two or three dependent
+ * cache misses; here the misses of many keys overlap.
  *
- * Reads shared memory without its latch. Nothing it reads is used: a handle that another thread is changing leads at
- * worst to a wrong address.
+ * Reads shared memory without its latch. This is safe because the values that are read are discarded: a handle that
+ * another thread is changing causes at worst a load from the wrong address.
  */
 
 import { OFFSET_MASK } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -24,10 +24,13 @@ import type { Keyspace } from './keyspace.ts';
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
 /** The number of words in a cache line. */
 const LINE_WORDS = 16;
-/** The processor finds out by itself that more of a long value will be read. */
+/**
+ * Only this many words of an entry are prefetched. The hardware prefetcher detects the sequential reads of a longer
+ * value.
+ */
 const MAX_TOUCHED_WORDS = 5 * LINE_WORDS;
 
-/** Loads the further lines of the string whose entry begins at words[at]. */
+/** Loads the remaining cache lines of the string whose entry begins at words[at]. */
 function touchValue(words: Int32Array, at: number, meta: number): number {
   const bytes = headerBytesOf(meta) + keyBytesOf(words, at, meta) + valueWordOf(words, at, meta);
   let seen = 0;
@@ -43,12 +46,12 @@ export class Prefetcher {
   private readonly buckets: Int32Array;
   private count = 0;
   /**
-   * The XOR of what was read: a sum would overflow some day, and V8 would drop the code of all callers. It is public so
-   * that the compiler keeps the loads.
+   * The XOR of the loaded words. A sum would eventually overflow int32, and V8 would deoptimize all callers. The field
+   * is public so that the compiler does not eliminate the loads.
    */
   seen = 0;
 
-  /** `add` calls `run` by itself when `maxKeys` keys are waiting. */
+  /** `add` calls `run` automatically when `maxKeys` keys are already queued. */
   constructor(maxKeys: number) {
     this.hashes = new Int32Array(maxKeys);
     this.buckets = new Int32Array(maxKeys);
@@ -65,7 +68,7 @@ export class Prefetcher {
     this.buckets[at] = ks.table.bucketOf(root, hash);
   }
 
-  /** Loads the memory of all added keys, and forgets them. */
+  /** Prefetches the memory of all added keys, and clears the list. */
   run(): void {
     const { spaces, hashes, buckets, count } = this;
     this.count = 0;
@@ -77,8 +80,8 @@ export class Prefetcher {
       if (words !== undefined) seen ^= words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
-    // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach
-    // into the next one.
+    // This loop contains only loads, so the CPU overlaps them. It reads half a cache line past the start of the entry,
+    // because an entry may extend into the next line.
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       const words = guessWords(spaces[i].arena.i32, entry);

@@ -1,14 +1,15 @@
 /**
- * The entries of a shard by hash slot, where keys are split by slot: a second hash table per slot, over the entries of
- * the database's table.
+ * An index of a shard's entries by hash slot, for servers that partition keys by slot: a second hash table per slot,
+ * over the same entries as the database's table.
  *
  *   root words   the directory of each database, 0 = none | the first dropped directory | bytes of the index (Float64)
  *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed
  *                slots
  *
- * Only Keyspace and defragmentation change it. Every method but `bytes` is called under the shard's latch.
+ * Only Keyspace and defragmentation modify the index. Every method except `bytes` requires the shard's latch.
  *
- * Invariant 1: an entry is in the table of its database exactly if it is in the table of its slot.
+ * Invariant 1: an entry is in the table of its database if and only if it is in the table of its slot.
+ *
  * Invariant 2: a slot without keys has no table.
  */
 
@@ -25,7 +26,7 @@ const FREED_SLOTS = SLOTS + 1;
 const DIRECTORY_BYTES = (SLOTS + 2) * 4;
 /** The bytes of a table with its first bucket, or of an overflow bucket. */
 const SMALL_GROWTH_BYTES = 256;
-/** Root words besides the one of each database. One may be needed to align the Float64. */
+/** The number of root words in addition to the one per database. One of them may be padding to align the Float64. */
 export const SLOT_INDEX_WORDS = 4;
 
 /** Does nothing, because the table of the database frees the entries. */
@@ -57,7 +58,10 @@ export class SlotIndex {
     return this.ownAccount[0];
   }
 
-  /** Returns an upper bound of what `keys` new keys in any slots allocate. A table at most doubles. */
+  /**
+   * Returns an upper bound on the bytes that adding `keys` new keys to any slots allocates. A table at most doubles in
+   * size.
+   */
   growthBytes(keys: number): number {
     const tables = Math.min(keys * this.table.growthBytes(0, 1), 2 * this.bytes + keys * SMALL_GROWTH_BYTES);
     return DIRECTORY_BYTES + tables;
@@ -82,8 +86,8 @@ export class SlotIndex {
   }
 
   /**
-   * Returns up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks
-   * again would pass more and more empty buckets if each call began with the first.
+   * Returns up to `max` entries of a slot, starting at the bucket that `random` selects. If every call started at the
+   * first bucket, a caller that repeatedly removes the returned entries would scan more and more empty buckets.
    */
   entries(db: number, slot: number, max: number, random: number): Int32Array {
     const entries = newArray(Int32Array, Math.min(max, this.count(db, slot)));
@@ -115,7 +119,7 @@ export class SlotIndex {
       table.releaseStep(root, table.bucketCount(root), keepEntry);
       this.setWord(this.roots[this.firstRoot + db], slot, 0);
     } else if (table.rehashing(root)) {
-      // Rehash here, because maintenance does not visit thousands of tables.
+      // Advance the rehashing here, because maintenance does not visit the thousands of per-slot tables.
       table.rehashStep(root, 1);
     }
     this.endCharging();
@@ -127,7 +131,7 @@ export class SlotIndex {
     [roots[firstRoot + a], roots[firstRoot + b]] = [roots[firstRoot + b], roots[firstRoot + a]];
   }
 
-  /** Forgets all keys of a database; `freeStep` frees the tables. */
+  /** Empties the index of a database; `freeStep` later frees its tables. */
   clear(db: number): void {
     const { roots } = this;
     const directory = roots[this.firstRoot + db];
@@ -192,8 +196,8 @@ export class SlotIndex {
   }
 
   /**
-   * Returns the slot of an entry's key. It does not use Keyspace.key, because callers of Keyspace rely on its
-   * registers.
+   * Returns the slot of an entry's key. Avoids Keyspace.key, which would overwrite registers that callers of Keyspace
+   * rely on.
    */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
@@ -215,7 +219,9 @@ export class SlotIndex {
     this.arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + at] = value;
   }
 
-  /** Makes the arena charge the index's own account (`bytes`), and no key, until `endCharging`. */
+  /**
+   * Directs the arena's memory accounting to the index's own account (`bytes`) instead of a key's, until `endCharging`.
+   */
   private beginCharging(): void {
     const { arena } = this;
     this.keyAccounts = arena.accounts;

@@ -1,6 +1,6 @@
 /**
- * Sets of slots as text: `0-5 7 9`. Scattered slots make 13,000 ranges, and each moved slot renews the tables of all
- * threads. As text, a set that has not changed costs only a copy.
+ * Serializes sets of slots as strings such as `0-5 7 9`. Scattered slots can form 13,000 ranges, and every moved slot
+ * causes the tables of all threads to be updated. As a string, an unchanged set costs only a copy.
  */
 import type { JsonCodec } from '../../../native-free-shm/sync/shared-json.ts';
 
@@ -10,13 +10,13 @@ interface NodeList<Slots = Ranges> {
   readonly nodes: readonly { readonly slots: Slots }[];
 }
 
-/** A NodeList whose sets of slots are texts. */
+/** A NodeList whose slot sets are serialized as strings. */
 export type PackedNodes = NodeList<string>;
 
-/** Space and dash have lower codes. */
+/** The character code of `0`. The separators (space and dash) have lower codes. */
 const ZERO = 0x30;
 
-/** Sets are never changed, so their texts stay right. */
+/** Caches the string of each slot set. Slot sets are immutable, so a cached string never becomes stale. */
 const texts = new WeakMap<Ranges, string>();
 
 /** Formats a set of slots as in CLUSTER NODES. */
@@ -29,7 +29,7 @@ export function slotsText(set: Ranges): string {
   return text;
 }
 
-/** Parses a text from `slotsText`, without validating it. */
+/** Parses the output of `slotsText`, without validating it. */
 function parseSlots(text: string): Ranges {
   const set: [number, number][] = [];
   let at = 0;
@@ -47,7 +47,7 @@ function parseSlots(text: string): Ranges {
   return set;
 }
 
-/** Returns a copy of the node list in which each set of slots is a text. */
+/** Returns a copy of the node list in which each slot set is serialized as a string. */
 export function packNodes(list: NodeList): PackedNodes {
   return { ...list, nodes: list.nodes.map((node) => ({ ...node, slots: slotsText(node.slots) })) };
 }
@@ -55,7 +55,9 @@ export function packNodes(list: NodeList): PackedNodes {
 /** Encodes and decodes a series of node lists that go from one thread to another. */
 export class NodeListCodec<T extends NodeList> implements JsonCodec<T, PackedNodes> {
   readonly encode = packNodes;
-  /** The sets of the last list, by their texts. */
+  /**
+   * The slot sets of the previously decoded list, keyed by their strings, so that unchanged sets are not parsed again.
+   */
   private sets = new Map<string, Ranges>();
 
   decode(packed: PackedNodes): T {

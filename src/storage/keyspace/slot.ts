@@ -3,7 +3,7 @@
  */
 export const SLOTS = 16384;
 
-/** Returns true if a whole number names a slot, and false for NaN. */
+/** Returns true if an integer is a valid slot number. Returns false for NaN. */
 export function isSlot(number: number): boolean {
   return number >= 0 && number < SLOTS;
 }
@@ -66,7 +66,7 @@ function slotByTag(bytes: Uint8Array, start: number, from: number, end: number):
     if (bytes[open] !== OPEN) continue;
     let close = open + 1;
     while (close < end && bytes[close] !== CLOSE) close++;
-    // Only the first '{' counts, and only with a '}' behind a tag that is not empty.
+    // Only the first '{' can start a hash tag, and only if a '}' follows with at least one byte in between.
     if (close < end && close > open + 1) return crc16(bytes, open + 1, close) & (SLOTS - 1);
     break;
   }
@@ -75,8 +75,8 @@ function slotByTag(bytes: Uint8Array, start: number, from: number, end: number):
 
 /**
  * Returns the shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create`
- * assigns them to nodes. The journals of a data set are divided by this map. With `isStriped` the slots take turns
- * instead, so the range of one node uses all shards.
+ * assigns them to nodes. The journals of a data set are partitioned by this map. With `isStriped`, slots are assigned
+ * round-robin instead, so that the slot range of one node uses all shards.
  */
 export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);
@@ -91,10 +91,15 @@ export function shardOfSlot(slot: number, shards: number): number {
   return Math.floor((slot * shards) / SLOTS);
 }
 
-/** The part of a pattern that decides the slot: up to the end of a hash tag, or all of it, if that has no wildcard. */
+/**
+ * Matches the part of a glob pattern that determines the slot: everything up to the end of a hash tag, or else the
+ * whole pattern, provided that this part contains no wildcard.
+ */
 const FIXED_PART = /^[^*?[\\{]*(\{[^*?[\\}]+\}|$)/;
 
-/** Returns the slot of all keys that fit a pattern (latin1), or -1 if they can be in several. */
+/**
+ * Returns the slot of all keys that match a glob pattern (latin1), or -1 if matching keys can be in different slots.
+ */
 export function slotOfPattern(pattern: string): number {
   const fixed = FIXED_PART.exec(pattern)?.[0];
   return fixed === undefined ? -1 : slotOf(Buffer.from(fixed, 'latin1'), 0, fixed.length);

@@ -1,6 +1,6 @@
 /**
- * Copies an old version of a value into a private keyspace, in steps: `read` takes a piece under the shard's latch,
- * `build` adds it to the copy and needs no latch. Other copies may use the keyspace between two steps.
+ * Copies an old version of a value into a private keyspace, in steps: `read` reads one chunk under the shard's latch,
+ * and `build` adds that chunk to the copy without the latch. Other copies may use the keyspace between two steps.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -19,7 +19,7 @@ import { ViewedEntry } from './viewed-entry.ts';
 
 const ELEMENTS_PER_STEP = 64;
 const BYTES_PER_STEP = 32 * 1024;
-/** The space reserved besides the bytes of a piece, for headers and the growth of tables. */
+/** The space that is reserved in addition to the bytes of a chunk, for headers and the growth of tables. */
 const SLACK_BYTES = 1 << 20;
 
 /** A value without a key: a string, or a structure of the private keyspace. */
@@ -41,10 +41,12 @@ export function requireCapacity(ks: Keyspace, bytes: number): void {
   if (!ks.reserve(bytes + SLACK_BYTES)) throw new CopyTooLargeError();
 }
 
-/** The copy of one value. Call `read` and `build` in turn until `isRead`; the result is `value`. */
+/**
+ * The incremental copy of one value. Call `read` and `build` alternately until `isRead` is true; the result is `value`.
+ */
 export class ValueCopy {
   readonly value: LooseValue;
-  /** True once `read` has taken the last piece. */
+  /** True once `read` has read the last chunk. */
   isRead = false;
   private readonly to: Keyspace;
   private readonly view: VersionView;
@@ -53,7 +55,7 @@ export class ValueCopy {
   private writer: RdbValueWriter | null = null;
   private rdbType = 0;
   private copiedBytes = 0;
-  /** Adds each piece to the copy. It is null if the writer's output is read at once. */
+  /** Adds each chunk to the copy. Null if the writer's output is instead deserialized as a whole at the end. */
   private builder: CopyBuilder | null = null;
 
   /** The latch must be held. `h` is the entry in the view. */
@@ -107,7 +109,10 @@ export class ValueCopy {
     return writer;
   }
 
-  /** Adds the last piece to the copy; call it after each `read`. Throws CopyTooLargeError, as `read` does. */
+  /**
+   * Adds the most recently read chunk to the copy; call it after each `read`. Like `read`, it can throw
+   * CopyTooLargeError.
+   */
   build(): void {
     if (this.writer === null) return;
     const { out } = this.writer;
@@ -131,7 +136,7 @@ export class ValueCopy {
     this.keep(reader);
   }
 
-  /** Frees a copy that gets no key. */
+  /** Frees a copy that will not be stored under a key. */
   drop(): void {
     const { type, root, encoding } = this.value;
     if (root !== 0) this.to.values.drop(type, root, encoding);

@@ -1,11 +1,11 @@
 /**
- * The structures of one shard: an object per type, and the dropped values: large ones without a key, which are freed in
- * steps.
+ * The structures (non-string values) of one shard: one ValueKind object per type, and the list of dropped values. A
+ * dropped value is a large value that no longer belongs to a key and is freed incrementally.
  *
- *   dropped value (16 bytes):  | next one | root | bits 0..7 type, 8..31 account of its key | encoding |    a chain that begins in a root word
- *   root words:                [ first dropped value | objects to be freed | objects freed in steps ]      DROPPED_WORDS
+ *   list node (16 bytes):  | next node | root | bits 0..7 type, 8..31 account of its key | encoding |
+ *   root words:            [ first list node | objects to be freed | objects freed in steps ]      DROPPED_WORDS
  *
- * Invariant 1: the chain is read and changed under the shard's latch.
+ * Invariant 1: the list is read and modified only under the shard's latch.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -31,7 +31,7 @@ export const DROPPED_WORDS = 3;
 const PENDING = 1;
 const FREED = 2;
 
-/** One thread's objects for a shard. `kind` throws for a type that has no structures. */
+/** One thread's ValueKind objects for a shard. `kind` throws for strings and for unregistered types. */
 export class Values {
   readonly lists: Lists;
   readonly hashes: Hashes;
@@ -59,7 +59,7 @@ export class Values {
     this.streams = this.kind(TYPE_STREAM) as Streams;
   }
 
-  /** Returns what DataType.open has made for this shard. */
+  /** Returns the ValueKind that DataType.open created for this type and shard. */
   kind(type: number): ValueKind {
     const kind = this.kinds[type];
     if (kind === null) throw new Error(`no structures of type ${type}`);
@@ -77,14 +77,14 @@ export class Values {
   }
 
   /**
-   * The number of keys of flushed databases, and of large values, that are still to be freed. A plain read, like
-   * `objectsFreed`.
+   * The number of keys of flushed databases and of large values that are still to be freed. Like `objectsFreed`, it may
+   * be read without the latch.
    */
   get objectsPending(): number {
     return this.roots[this.firstDropped + PENDING];
   }
 
-  /** How many were freed in steps, modulo 2^32. */
+  /** The number of objects that have been freed incrementally, modulo 2^32. */
   get objectsFreed(): number {
     return this.roots[this.firstDropped + FREED] >>> 0;
   }
@@ -128,7 +128,9 @@ export class Values {
     return this.roots[this.firstDropped] !== 0;
   }
 
-  /** Takes the dropped values off their accounts (key-accounts.ts), after the memory rules have changed. */
+  /**
+   * Marks the dropped values as charged to no account (key-accounts.ts). Called after the memory rules have changed.
+   */
   leaveAccounts(): void {
     for (let node = this.roots[this.firstDropped]; node !== 0; ) {
       const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];

@@ -1,4 +1,4 @@
-/** An entry as a view of blocks shows it (layout: entry.ts). The fields are valid while the latch is held. */
+/** Reads an entry through a BlockView (layout: entry.ts). The decoded fields are valid while the latch is held. */
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import {
   CLOCK_MASK,
@@ -18,7 +18,7 @@ import {
   WORD_META,
 } from './entry.ts';
 
-/** Decodes the header and key of an entry from a BlockView, which may show an earlier moment. */
+/** Decodes the header and key of an entry from a BlockView, which may show a snapshot of an earlier point in time. */
 export class ViewedEntry {
   keyBuf: Buffer;
   keyStart = 0;

@@ -1,8 +1,9 @@
 /**
- * The slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor
- * are they evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE leave them out.
+ * Tracks the *hidden* slots, whose keys are being imported or deleted. These keys are a copy of another node's keys.
+ * They neither expire nor are evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE
+ * ignore them.
  *
- *   Int32   for each slot: how often it is hidden | the sum
+ *   Int32   a reference count for each slot │ the sum of all counts
  */
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../keyspace/slot.ts';
@@ -12,7 +13,7 @@ type Ranges = readonly (readonly [first: number, last: number])[];
 const SUM = SLOTS;
 export const HIDDEN_SLOTS_BYTES = (SLOTS + 1) * 4;
 
-/** Counts in shared memory how often each slot is hidden. Each `add` needs a `remove`. */
+/** A reference count in shared memory for each hidden slot. Each `add` must be matched by a `remove`. */
 export class HiddenSlots {
   private readonly counts: Int32Array;
 
@@ -20,7 +21,7 @@ export class HiddenSlots {
     this.counts = new Int32Array(memory);
   }
 
-  /** Hides the slots once more. Any thread may call it, without latches. */
+  /** Increments the reference count of each slot. Any thread may call it, without holding latches. */
   add(slots: Ranges, step = 1): void {
     for (const [first, last] of slots) {
       for (let slot = first; slot <= last; slot++) Atomics.add(this.counts, slot, step);

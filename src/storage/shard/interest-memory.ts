@@ -5,8 +5,8 @@ import { tableCapacity } from '../../../native-free-shm/system-room.ts';
 /** The address space per shard. It is committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;
 /**
- * Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group`
- * waiters, of watched keys, of locks.
+ * The number of counters that follow the per-database roots: watches, waiters, keys with waiters, keys with `group`
+ * waiters, watched keys, and locks.
  */
 const COUNTS = 6;
 
@@ -15,7 +15,7 @@ export interface InterestMemory {
   arena: ArenaMemory;
 }
 
-/** Returns the empty memory for one of `shards` shards. Its arena is apart from the data. */
+/** Creates the empty interest memory for one of `shards` shards. Its arena is separate from the data arena. */
 export function createInterestMemory(databases: number, shards: number): InterestMemory {
   return {
     roots: new SharedArrayBuffer((databases + COUNTS) * 4),

@@ -1,24 +1,26 @@
 /**
- * The keys of one shard that clients watch (WATCH) or wait for (BLPOP and similar commands). In an arena apart from the
- * data (rule "control memory is apart"), under the shard's latch (rule "serve before release",
- * rule "watches live in the shard"). waiter-queues.ts has the queues of blocked clients.
+ * The keys of one shard that clients watch (WATCH) or block on (BLPOP and similar commands). The table is stored in an
+ * arena separate from the data (rule "control memory is apart"), and is accessed under the shard's latch
+ * (rule "serve before release", rule "watches live in the shard"). The queues of blocked clients are in
+ * waiter-queues.ts.
  *
- *   roots (Int32)   [table root per database | numbers of: watches | waiters | keys with waiters | keys with `group` waiters |
- *                   watched keys | locks]
- *   entry           word 0 hash | 1 key bytes | 2 database | 3 first watch | 4 first waiter | 5 last waiter | 6 locks
- *                   7 bit 0: served at the end of this operation, above: number of `group` waiters | key
- *   watch           word 0 entry | 1 next | 2 previous | 3 index of the client's watch word | 4 its ticket | 5 the key was expired
+ *   roots (Int32)   table root per database │ counts of: watches, waiters, keys with waiters,
+ *                   keys with `group` waiters, watched keys, locks
+ *   entry           word 0 hash │ 1 key bytes │ 2 database │ 3 first watch │ 4 first waiter │ 5 last waiter │ 6 locks
+ *                   7 bit 0: to be served at the end of this operation, higher bits: number of `group` waiters │ key
+ *   watch           word 0 entry │ 1 next │ 2 previous │ 3 index of the client's watch word │ 4 the client's ticket
+ *                   5 the key was already expired when the watch began
  *
- * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its
- * watches the client takes a new ticket: watches with the old one have no effect, and are removed when the latch is
- * free.
+ * A client's watch word contains an even *ticket* until a watched key changes, and then the ticket plus one (the watch
+ * is *marked*). To cancel its watches, the client stores a new ticket. Watches with the old ticket have no effect, and
+ * are removed when the latch is free.
  *
- * Invariant 1: an entry exists exactly while its key has a watch, a waiter or a lock.
- * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest exactly while the shard has a watch or a
- *              waiter.
- * Invariant 3: a watch word goes from ticket to ticket + 1 by compare-exchange under the latch of the changed shard,
- *              and to a new ticket only by its client's own thread. A thread with the latches of all keys that a client
- *              watches sees every mark.
+ * Invariant 1: an entry exists if and only if its key has a watch, a waiter or a lock.
+ * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest if and only if the shard has a watch or
+ * a waiter, respectively.
+ * Invariant 3: a watch word changes from ticket to ticket + 1 by compare-exchange under the latch of the modified
+ * shard, and only the client's own thread stores a new ticket. A thread that holds the latches of all keys that a
+ * client watches sees every mark.
  */
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -31,13 +33,13 @@ import { INTEREST, SHARD } from './shared-memory.ts';
 const KEY_BYTES_MASK = 0xffffff;
 const ENTRY_BYTES = 32;
 const WATCH_BYTES = 32;
-/** The largest block besides an entry: a page of a table. */
+/** The largest allocation other than an entry, which is a hash table page. */
 export const LARGEST_BLOCK_BYTES = 128 * 1024;
 
 const KEY_BYTES = 1;
 export const DB = 2;
 const FIRST_WATCH = 3;
-/** This word and ENTRY_STATE belong to waiter-queues.ts, as does LAST_WAITER. */
+/** FIRST_WAITER, LAST_WAITER and ENTRY_STATE are maintained by waiter-queues.ts. */
 export const FIRST_WAITER = 4;
 export const LAST_WAITER = 5;
 const LOCKS = 6;
@@ -116,7 +118,7 @@ export class InterestTable {
     return h;
   }
 
-  /** Removes an entry without watches, waiters and locks. */
+  /** Removes the entry if it has no watches, waiters or locks. */
   closeIfIdle(h: number): void {
     if (this.word(h, LOCKS) !== 0) return;
     if (this.word(h, FIRST_WATCH) !== 0 || this.word(h, FIRST_WAITER) !== 0 || this.word(h, ENTRY_STATE) !== 0) return;
@@ -139,9 +141,10 @@ export class InterestTable {
 
   // ---- locks of MIGRATE
 
-  // They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
+  // Locks are stored as entries of database 0 and apply to all databases, so SELECT, MOVE and COPY need no special
+  // case.
 
-  /** Locks a key. Returns the lock, or 0 if the arena is full. */
+  /** Locks a key. Returns the handle to pass to `unlock`, or 0 if the arena is full. */
   lock(key: Buffer): number {
     const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
     if (h === 0) return 0;
@@ -165,8 +168,8 @@ export class InterestTable {
   // ---- watches
 
   /**
-   * Adds a watch of the client whose watch word, at `watchIndex`, holds `ticket`. Returns its handle, 0 if the arena is
-   * full, or -1 if the watch exists.
+   * Adds a watch for the client whose watch word is at `watchIndex` and contains `ticket`. Returns the watch's handle,
+   * 0 if the arena is full, or -1 if the client already watches the key.
    */
   watch(
     db: number,
@@ -246,7 +249,8 @@ export class InterestTable {
   }
 
   /**
-   * Marks the watches of a key that has changed. Removing a key that was expired when the watch began does not count.
+   * Marks the watches of a modified key, which makes their clients' EXEC fail. Removing a key that was already expired
+   * when the watch began does not count as a modification.
    */
   touched(db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = this.find(db, hash, buf, start, end);
@@ -258,7 +262,7 @@ export class InterestTable {
     }
   }
 
-  /** Marks the watches of existing keys, before their database is emptied. */
+  /** Marks the watches of all existing keys in `db`. Call it before the database is flushed. */
   flushing(db: number): void {
     if (this.roots[db] === 0) return;
     this.collect(db);
@@ -271,7 +275,7 @@ export class InterestTable {
     }
   }
 
-  /** Marks the watches that are affected, before databases `a` and `b` are swapped. */
+  /** Marks the watches that SWAPDB affects. Call it before databases `a` and `b` are swapped. */
   swapping(a: number, b: number, nowMs: number): void {
     this.swappingOne(a, b, nowMs);
     if (b < this.ks.databases) this.swappingOne(b, a, nowMs);
@@ -292,8 +296,8 @@ export class InterestTable {
   }
 
   /**
-   * Updates one watch for a swap. A key that is expired in both databases, or absent in one and expired in the other,
-   * does not change.
+   * Updates one watch for SWAPDB. The key does not count as modified if it is expired in both databases, or absent in
+   * one and expired in the other.
    */
   private swapWatched(watch: number, before: number, after: number, afterExpired: boolean): void {
     if (this.word(watch, WAS_EXPIRED) !== 0) {

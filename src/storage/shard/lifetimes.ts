@@ -5,11 +5,14 @@
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SHARD_F64, type ShardHeader } from './shared-memory.ts';
 
-/** The number of expiry times sampled in each database. With no more than these the average is exact. */
+/**
+ * The number of expiry times sampled in each database. If a database has no more keys with a TTL than this, the average
+ * is exact.
+ */
 const SAMPLES = 16;
 const PAUSE_MS = 100;
 
-/** Updates the estimates of a shard if they are old. */
+/** Updates a shard's average TTL estimates if they are older than PAUSE_MS. The caller must hold the latch. */
 export function estimateLifetimes(ks: Keyspace, { f64 }: ShardHeader, nowMs: number): void {
   if (nowMs < f64[SHARD_F64.lifetimesMs] + PAUSE_MS) return;
   f64[SHARD_F64.lifetimesMs] = nowMs;
@@ -22,7 +25,7 @@ function averageLifetime(ks: Keyspace, db: number, nowMs: number): number {
   const samples = Math.min(keys, SAMPLES);
   let sum = 0;
   for (let i = 0; i < samples; i++) {
-    // The samples are spread over the heap, in which the earlier expiry times come first.
+    // The samples are spread evenly over the expiry heap, because earlier expiry times cluster at its front.
     const expiry = ks.expiries.expiryAt(db, Math.floor(((i + 0.5) * keys) / samples));
     sum += Math.max(0, expiry - nowMs);
   }

@@ -9,19 +9,19 @@ export interface LoadProgress {
   loadedBytes: number;
 }
 
-/** Resets the progress, before the owner loads a shard from `totalBytes` bytes of files. */
+/** Resets the progress counters of a shard before a worker loads it from `totalBytes` bytes of files. */
 export function beginShardLoad(header: ShardHeader, nowMs: number, totalBytes: number): void {
   header.f64[SHARD_F64.loadBeganMs] = nowMs;
   header.f64[SHARD_F64.loadTotalBytes] = totalBytes;
   header.f64[SHARD_F64.loadedBytes] = 0;
 }
 
-/** Notes that the owner has loaded `bytes` more bytes. */
+/** Adds `bytes` to the number of bytes loaded for this shard. */
 export function recordLoaded(header: ShardHeader, bytes: number): void {
   header.f64[SHARD_F64.loadedBytes] += bytes;
 }
 
-/** Sums over all shards, by plain reads. */
+/** Sums the progress of all shards, using non-atomic reads. */
 export function loadProgress(headers: readonly ShardHeader[]): LoadProgress {
   const progress = { beganMs: 0, totalBytes: 0, loadedBytes: 0 };
   for (const { f64 } of headers) {

@@ -1,6 +1,7 @@
 /**
- * The address space of the pools that shards take their pages from. It is reserved at the start and follows what the
- * process can get, not `maxmemory`: so that setting can be raised, and every thread has all buffers.
+ * Sizes the address space of the page pools that the shards allocate from. It is reserved at startup, and depends on
+ * the memory available to the process rather than on `maxmemory`. That setting can therefore be raised at run time, and
+ * every thread has all buffers from the start.
  */
 import { SPARE_SHARE } from '../../../native-free-shm/memory/pool-segments.ts';
 import { ownAddressBytes } from '../../../native-free-shm/system-room.ts';
@@ -8,13 +9,22 @@ import type { AddressLimits } from '../../env/address-space.ts';
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
-/** Handles reach 64 segments. The first ones are short, and five are spare. */
+/**
+ * The largest data capacity of one pool. Handles can address 64 segments, of which the first few are short and five are
+ * spare.
+ */
 const MAX_POOL_BYTES = 52 * GIB;
 const MAX_SPARE_BYTES = 256 * MIB;
 const MIN_SPARE_BYTES = 16 * MIB;
-/** A command sets aside twice the bytes that it can need, and a value can have 512 MiB. */
+/**
+ * Extra address space beyond physical memory. A command reserves twice the bytes that it may need, and a value can be
+ * 512 MiB.
+ */
 const SLACK_BYTES = 2 * GIB;
-/** The threads of Node.js and the other shared tables need the rest of a limited address space. */
+/**
+ * The fraction of a limited address space that the pools may use. Node.js threads and the other shared tables need the
+ * rest.
+ */
 const ADDRESS_SHARE = 3 / 8;
 
 export interface PoolCapacity {
@@ -25,8 +35,8 @@ export interface PoolCapacity {
 }
 
 /**
- * Returns one pool that can hold all memory. Where handles do not reach that far, it returns several, with twice the
- * space together.
+ * Returns the number and size of the pools: one pool that can hold all available memory or, if handles cannot address
+ * that much, several pools with twice that capacity in total.
  */
 export function poolCapacity({ memoryBytes, addressBytes }: AddressLimits, shards: number): PoolCapacity {
   const wantedBytes = Math.ceil(memoryBytes / GIB) * GIB + SLACK_BYTES;
@@ -36,7 +46,7 @@ export function poolCapacity({ memoryBytes, addressBytes }: AddressLimits, shard
   return { pools, arenaBytes: Math.floor(Math.min(wantedBytes, MAX_POOL_BYTES, dataBytes) / MIB) * MIB };
 }
 
-/** Returns the spare bytes of a pool with `dataBytes` for data. */
+/** Returns how many spare bytes a pool gets in addition to its `dataBytes`. */
 export function spareBytes(dataBytes: number): number {
   return Math.min(Math.max(dataBytes * SPARE_SHARE, MIN_SPARE_BYTES), MAX_SPARE_BYTES);
 }

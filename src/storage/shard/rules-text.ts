@@ -1,16 +1,22 @@
 /**
- * The texts of the active rules (durability-rule, memory-rule, history-rule) in the process words, where all threads
- * see them change at once.
+ * Stores the active values of durability-rule, memory-rule and history-rule as strings in the process words, so that
+ * all threads see a change at the same time.
  */
 import { beginChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { PROCESS, RULES_TEXT_BYTES } from './shared-memory.ts';
 
-/** Bits of a version: the rules are being changed; there are rules. The bits above count the changes. */
+/**
+ * The flag bits of a version word: CHANGING is set while the rules are being replaced, and ANY_RULES if the rules are
+ * not empty. The higher bits count the changes.
+ */
 const CHANGING = 1;
 export const ANY_RULES = 2;
 const ONE_CHANGE = 4;
 
-/** Process words with the version of a text, and with its length. The text follows. */
+/**
+ * The indexes of two process words: `version` is the version word, and `text` stores the string's length, followed by
+ * its bytes.
+ */
 export interface RulesLocation {
   readonly version: number;
   readonly text: number;
@@ -23,12 +29,12 @@ function textBytes(process: Int32Array, location: RulesLocation): Buffer {
   return Buffer.from(process.buffer, process.byteOffset + (location.text + 1) * 4, RULES_TEXT_BYTES);
 }
 
-/** Returns the text of the active rules. A latch must be held; otherwise use `rulesTextOf`. */
+/** Returns the active rules as a string. The caller must hold a latch; otherwise use `rulesTextOf`. */
 export function rulesText(process: Int32Array, location: RulesLocation): string {
   return textBytes(process, location).toString('latin1', 0, process[location.text]);
 }
 
-/** Returns the rules of this version without a latch, or null if they have changed or are changing. */
+/** Returns the rules of this `version` without requiring a latch, or null if they have changed or are being changed. */
 export function rulesTextOf(process: Int32Array, location: RulesLocation, version: number): string | null {
   const text = rulesText(process, location);
   return isUnchanged(process, location.version, version) ? text : null;

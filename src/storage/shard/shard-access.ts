@@ -33,20 +33,20 @@ import {
 /** Opens the shared memory for one thread. Its arrays are indexed by shard, unless they say otherwise. */
 export class ShardAccess {
   readonly process: Int32Array;
-  /** PROCESS.pauseEndMs as an array of one. */
+  /** A one-element view of PROCESS.pauseEndMs. */
   readonly pauseEnd: Float64Array;
   readonly headers: readonly ShardHeader[];
   readonly latches: readonly Latch[];
   readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
-  /** The pools that the shards take their pages from, each of them once. */
+  /** The distinct page pools that the shards allocate from. */
   readonly pools: readonly PagePool[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
   readonly owners: ShardOwners;
-  /** The old bytes that a snapshot needs, for each shard. */
+  /** Each shard's copy-on-write store, which preserves the original bytes for a running snapshot. */
   readonly snapshots: readonly CopyOnWriteStore[];
-  /** The versions of each shard's keys, for OBJECT VERSION and the snapshots of connections. */
+  /** The versions of each shard's keys, for OBJECT VERSION and CLIENT SNAPSHOT. */
   readonly versions: readonly ShardVersions[];
   /** Memory used by all snapshots. */
   readonly snapshotMemory: SnapshotMemoryGauge;
@@ -54,9 +54,9 @@ export class ShardAccess {
   readonly doorbells: readonly Doorbell[];
   readonly heartbeats: Heartbeats;
   readonly latchPriority: LatchPriority;
-  /** Size limits of compact values. Each thread updates them when settings change. */
+  /** The size limits of compact encodings such as listpacks. Each thread updates its copy when the settings change. */
   readonly limits = new SizeLimits();
-  /** How the use of keys is recorded. Each thread updates it when settings change. */
+  /** The LRU or LFU configuration for recording key accesses. Each thread updates its copy when the settings change. */
   readonly usage: KeyUsage;
 
   /** `thread` is the number of this thread, and `threads` the highest thread number in use. */
@@ -113,7 +113,10 @@ export class ShardAccess {
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }
 
-  /** Calls PagePool.follow for reads without a latch. A latch does that by itself. */
+  /**
+   * Updates this thread's views of pools that other threads have grown (PagePool.follow). Call it before reading
+   * without a latch; acquiring a latch does this automatically.
+   */
   followPools(): void {
     for (let i = 0; i < this.pools.length; i++) this.pools[i].follow();
   }
@@ -159,7 +162,10 @@ export class ShardAccess {
     else Atomics.and(this.process, PROCESS.state, ~bit);
   }
 
-  /** Makes the commands that have not begun pass the gate again, in all threads. */
+  /**
+   * Increments the state generation, so that in all threads the commands that have not started yet are checked by the
+   * gate again.
+   */
   renewGeneration(): void {
     Atomics.add(this.process, PROCESS.state, STATE_GENERATION);
   }

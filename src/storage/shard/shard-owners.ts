@@ -1,20 +1,21 @@
 /**
- * Which worker owns each shard, and how many workers there are. Only the acceptor writes this table.
+ * The table of which worker owns each shard, and how many workers are in service. Only the acceptor writes it.
  *
- * An owner maintains its shards and gets the commands that are forwarded to them. The latch protects the data, so a
- * thread that still sees the previous owner does no harm, and a move copies nothing.
+ * An owner runs the maintenance of its shards and executes the commands forwarded to them. The data is protected by the
+ * latch rather than by ownership, so a thread that still sees the previous owner does no harm, and changing the owner
+ * copies no data.
  *
  * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher
- *              number retires.
+ * number is retiring.
  */
 
 const IN_SERVICE = 0;
 const MOVES = 1;
-/** One word per worker: 1 while its thread runs. */
+/** The index of the first per-worker word. Each word is 1 while that worker's thread is running. */
 const RUNNING = 16;
 const FIRST_OWNER = RUNNING + 64;
 
-/** Creates the table of owners. At the start the shards go to the workers in turn. */
+/** Creates the table of owners. Initially the shards are assigned to the workers round-robin. */
 export function createShardOwners(shards: number, workers: number): SharedArrayBuffer {
   const memory = new SharedArrayBuffer((FIRST_OWNER + shards) * 4);
   const words = new Int32Array(memory);
@@ -25,8 +26,9 @@ export function createShardOwners(shards: number, workers: number): SharedArrayB
 }
 
 /**
- * Returns the owner of each shard for a new number of workers. All then have as many shards, or one more. A shard stays
- * if it can, because connections and cluster clients follow it.
+ * Rebalances the shards over a new number of workers, and returns the new owner of each shard. The workers' shard
+ * counts then differ by at most one. A shard keeps its owner where possible, because connections and cluster clients
+ * follow it to a new owner.
  */
 export function spreadShards(owners: readonly number[], workers: number): number[] {
   const counts = Array.from({ length: workers }, (_, worker) => owners.filter((owner) => owner === worker).length);
@@ -66,7 +68,7 @@ export class ShardOwners {
     return worker >= 0 && this.words[RUNNING + worker] === 1;
   }
 
-  /** Returns the workers in service, then those that retire. */
+  /** Returns the numbers of all running workers: first those in service, then those that are retiring. */
   running(): number[] {
     const workers = [];
     for (let worker = 0; worker < FIRST_OWNER - RUNNING; worker++) if (this.isRunning(worker)) workers.push(worker);
@@ -80,7 +82,7 @@ export class ShardOwners {
   /** Sets the owner of each shard and the number of workers in service. */
   change(owners: ArrayLike<number>, inService = this.inService): void {
     const { words, ofShard } = this;
-    // This order keeps invariant 1 for threads that read meanwhile.
+    // Raising the count first and lowering it last preserves Invariant 1 for concurrent readers.
     Atomics.store(words, IN_SERVICE, Math.max(inService, this.inService));
     for (let shard = 0; shard < ofShard.length; shard++)
       if (Atomics.exchange(ofShard, shard, owners[shard]) !== owners[shard]) words[MOVES]++;

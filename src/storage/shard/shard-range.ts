@@ -1,4 +1,4 @@
-/** The shards from `first` up to, but without, `end`. */
+/** The half-open range of shards [first, end). */
 export interface ShardRange {
   readonly first: number;
   readonly end: number;

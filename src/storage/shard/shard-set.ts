@@ -1,4 +1,7 @@
-/** A set of shards as a bitmap. Its operations take time by the number of members, not by the number of shards. */
+/**
+ * A set of shards, stored as a bitmap. Its operations take time in proportion to the number of members rather than the
+ * number of shards.
+ */
 
 const MAX_SHARDS = 256;
 
@@ -31,7 +34,10 @@ export class ShardSet {
     while (this.usedWords > 0) this.words[--this.usedWords] = 0;
   }
 
-  /** Writes the members to `target` in ascending order, which is the order of latches. Returns their number. */
+  /**
+   * Writes the members to `target` in ascending order, which is the order in which latches must be acquired. Returns
+   * the number of members.
+   */
   writeTo(target: Int32Array): number {
     let count = 0;
     for (let word = 0; word < this.usedWords; word++) {

@@ -1,12 +1,12 @@
 /**
- * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. The shard's
- * latch must be held.
+ * Tracks whether the keys of a shard have changed, for OBJECT VERSION and CLIENT SNAPSHOT. The shard's latch must be
+ * held.
  *
- *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ COUNTERS words, by key hash
+ *   Float64 words   BlockVersions │ era │ last epoch │ epoch of the last change to all keys │ … │ counters by key hash
  *
- * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced,
- * never come back. The journal's change table cannot serve here: its positions stand still without a journal, and
- * repeat after a crash.
+ * A version consists of the *era* and a counter. The era is a random number, so a version from another process, or from
+ * data that has since been replaced, never recurs. The journal's change table cannot be used instead, because its
+ * positions do not advance without a journal, and repeat after a crash.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -15,7 +15,10 @@ import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-o
 
 /** The number of counters, a power of two. Keys that share a counter share their version. */
 const COUNTERS = 64 * 1024;
-/** The word of the era. It is 0 while no client knows a version, and then changes are not counted. */
+/**
+ * The index of the era word. It is 0 while no client has been given a version, and changes are not counted during that
+ * time.
+ */
 const ERA = BLOCK_VERSION_WORDS;
 const LAST_EPOCH = ERA + 1;
 const ALL_CHANGED = ERA + 2;
@@ -27,7 +30,7 @@ export function createVersionMemory(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * WORDS * 8);
 }
 
-/** Returns this thread's view of the versions of each shard. `arenas` and `files` are indexed by shard, too. */
+/** Returns this thread's view of each shard's versions. `arenas` and `files` are also indexed by shard. */
 export function attachVersions(
   memory: SharedArrayBuffer,
   arenas: readonly Arena[],
@@ -67,7 +70,7 @@ export class ShardVersions {
     this.words[ALL_CHANGED] = this.words[LAST_EPOCH];
   }
 
-  /** Changes all versions and ends all snapshots, because a load replaces the data. */
+  /** Invalidates all versions and ends all client snapshots. Called when a load replaces the data. */
   reset(): void {
     this.markAllKeys();
     this.blocks.endAll();
@@ -79,7 +82,7 @@ export class ShardVersions {
     return `${words[ERA].toString(36)}-${words[FIRST_COUNTER + (hash & (COUNTERS - 1))]}`;
   }
 
-  /** False until `versionOf` has drawn the era. */
+  /** False until `versionOf` has generated a random era. */
   get hasEra(): boolean {
     return this.words[ERA] !== 0;
   }

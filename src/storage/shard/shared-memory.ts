@@ -1,18 +1,21 @@
 /**
- * The shared memory of the keys and of the threads' coordination. The acceptor creates it and posts it to the other
- * threads.
+ * The shared memory for the keys and for coordination between threads. The acceptor creates it and posts it to the
+ * other threads.
  *
- *   process words (Int32)    state bits, latch priority, heartbeats and doorbells of all threads    one for the process
- *   slot map                 the shard of each hash slot                                         one for the process
- *   pool                     the pages of data, snapshots, journals and the replication stream      one for the process, or a few
- *   shard header             latch, poison, newest time                                             one per shard
- *   shard roots              table and heap roots per database, dropped tables                      one per shard
- *   shard arena              data                                                                   one per shard
- *   shard interest           watches and blocked clients, with their own arena                      one per shard
- *   shard index              a secondary index and the keys that it must read, with their own arena one per shard
- *   shard snapshot           old bytes that a snapshot needs                                        one per shard
+ *   one per process
+ *     process words    Int32: state bits, latch priority, heartbeats and doorbells of all threads
+ *     slot map         the shard of each hash slot
+ *     pool             pages for data, snapshots, journals and the replication stream (several on large machines)
+ *   one per shard
+ *     header           latch, poisoned flag, newest time
+ *     roots            hash table and expiry heap roots per database, dropped tables
+ *     arena            data
+ *     interest         watches and blocked clients, in a separate arena
+ *     index            a secondary index and the keys that it has yet to index, in a separate arena
+ *     snapshot         copy-on-write data for a running snapshot
  *
- * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
+ * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not stored
+ * here.
  */
 
 import { type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
@@ -36,63 +39,67 @@ import { spareBytes } from './pool-capacity.ts';
 import { createShardOwners } from './shard-owners.ts';
 import { createVersionMemory } from './shard-versions.ts';
 
-/** Thread numbers are 1..63; areas with an entry per thread have this many. */
+/** The number of entries in per-thread areas. Thread numbers range from 1 to 63. */
 const THREAD_NUMBERS = 64;
 
-/** The max length of the text of each kind of rules. */
+/** The maximum length in bytes of the value of each rules setting (rules-text.ts). */
 export const RULES_TEXT_BYTES = 4092;
 const RULES_WORDS = 1 + RULES_TEXT_BYTES / 4;
 const RULES_AT =
   16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS + SNAPSHOT_GAUGE_WORDS;
 
-/** Offsets in the process words; areas of native-free-shm begin on cache lines. */
+/** Indexes into the process words. The areas used by native-free-shm are aligned to cache lines. */
 export const PROCESS = {
   /**
-   * Bits of STATE, which refuse or delay commands. Read by the gate and again under the latch
-   * (rule "decide under the latch").
+   * Bits of STATE, which cause commands to be rejected or delayed. The gate reads the word, and it is read again under
+   * the latch (rule "decide under the latch").
    */
   state: 0,
-  /** It is 1 if DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is active. */
+  /** 1 while DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is in effect. */
   checksumsSkipped: 1,
-  /** It is 1 if DEBUG SET-ACTIVE-EXPIRE 0 is active. */
+  /** 1 while DEBUG SET-ACTIVE-EXPIRE 0 is in effect. */
   expiryPaused: 2,
-  /** Bits of NOTIFY: there are listeners for changes of any key. Changed under all latches. */
+  /** Bits of NOTIFY, which say that changes to any key must be reported to some listener. Changed under all latches. */
   notify: 3,
   /**
-   * Version of the durability rules (rule "durability by key"), and whether there are any. Changed under all latches.
+   * The version word of the durability rules (rule "durability by key"), which includes a flag for whether any exist.
+   * Changed under all latches.
    */
   durabilityRules: 6,
   /** The same as `durabilityRules`, for the memory rules. */
   memoryRules: 9,
-  /** The directory in which the journals were opened last (src/server/persistence/directory-claim.ts), 0 = none. */
+  /**
+   * A hash of the identity of the directory in which the journals were last opened
+   * (src/server/persistence/directory-claim.ts), or 0 if there is none.
+   */
   claimedDirectory: 7,
   /**
-   * The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none.
-   * Taken by compare-exchange.
+   * The data set lock (src/server/persistence/data-set-lock.ts): the WORK value of the operation that holds it, or 0 if
+   * it is free. Acquired by compare-exchange.
    */
   dataSetTurn: 8,
-  /** It is 1 if a thread is in idle mode, because no commands come (src/server/threads/idle-mode.ts). */
+  /** 1 if a thread is in idle mode because no commands are arriving (src/server/threads/idle-mode.ts). */
   idle: 10,
   /**
-   * It is 1 from the request to shut down, so also while the server still hands its duties over. The acceptor writes
-   * it.
+   * 1 from the time a shutdown is requested, including while the server is still handing over its duties. The acceptor
+   * writes it.
    */
   stopping: 12,
-  /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
+  /** The monotonic time in seconds from which the LRU and LFU clocks of keys are derived (keyspace/key-usage.ts). */
   usageSeconds: 13,
-  /** It is 1 if OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
+  /** 1 once OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
   versioning: 14,
   /** The same as `durabilityRules`, for the history rules. */
   historyRules: 15,
   /** The end of CLIENT PAUSE in monotonic ms, or 0: a Float64 in two words. The acceptor writes it. */
   pauseEndMs: 4,
-  /** Priority of operations that could not get their latches (rule "wait without latches"). */
+  /** The priority state for operations that failed to acquire their latches (rule "wait without latches"). */
   latchPriority: 16,
   /** One doorbell per thread number. */
   doorbells: 16 + LATCH_PRIORITY_WORDS,
-  /** One heartbeat line per thread number. */
+  /** One cache line per thread number for its heartbeat. */
   heartbeats: 16 + LATCH_PRIORITY_WORDS + DOORBELL_WORDS * THREAD_NUMBERS,
-  /** One word per thread number: connections that this worker has closed (wraps). */
+  /** One word per thread number: a wrapping count of the connections that the worker has closed. */
   finished: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS) * THREAD_NUMBERS,
   /** Memory that snapshots use, see native-free-shm/snapshots/snapshot-memory-gauge.ts. */
   snapshotMemory: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS,
@@ -105,7 +112,8 @@ export const PROCESS = {
 const PROCESS_WORDS = PROCESS.historyRulesText + RULES_WORDS;
 
 /**
- * The thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers.
+ * The thread number of the acceptor. Worker i has the number FIRST_WORKER + i, and the journal thread has the first
+ * number after the workers.
  */
 export const ACCEPTOR = 1;
 export const FIRST_WORKER = 2;
@@ -113,50 +121,65 @@ export const FIRST_WORKER = 2;
 /** Bits of the process state word. */
 export const STATE = {
   loading: 1,
-  /** A write or fsync of the journal failed: writes are refused with MISCONF. */
+  /** A write or fsync of the journal failed, so writes fail with MISCONF. */
   diskBroken: 2,
   shuttingDown: 4,
   /** CLIENT PAUSE WRITE: commands that may write wait, and keys do not expire. */
   pausedWrites: 8,
   /** CLIENT PAUSE ALL: every command waits. */
   pausedAll: 16,
-  /** The last background snapshot failed: with stop-writes-on-bgsave-error writes are refused with MISCONF. */
+  /** The last background save failed, so with stop-writes-on-bgsave-error writes fail with MISCONF. */
   saveFailed: 32,
-  /** Snapshots use all the memory that they may: writes wait (rule "announce before changing"). Set by any thread. */
+  /**
+   * Snapshots have reached their memory limit, so writes wait (rule "announce before changing"). Any thread may set
+   * this bit.
+   */
   snapshotFull: 64,
   /**
    * Another thread has run a script or function for longer than busy-reply-threshold. Each worker detects this itself.
    */
   scriptBusy: 128,
   functionBusy: 256,
-  /** There are fewer good replicas than min-replicas-to-write: writes are refused with NOREPLICAS. */
+  /** There are fewer good replicas than min-replicas-to-write, so writes fail with NOREPLICAS. */
   fewReplicas: 512,
-  /** This server is a replica: keys expire when its master says so. */
+  /** This server is a replica, so expired keys are deleted only on its master's command. */
   replica: 1024,
-  /** A replica that refuses writes of clients. */
+  /** This server is a read-only replica, so writes from clients are rejected. */
   readOnly: 2048,
-  /** A replica without its master, with `replica-serve-stale-data no`: most commands are refused with MASTERDOWN. */
+  /**
+   * This server is a replica with `replica-serve-stale-data no` whose master link is down, so most commands fail with
+   * MASTERDOWN.
+   */
   stale: 4096,
-  /** A replica loads a snapshot beside the data that it serves. Commands with the flag no_async_loading are refused. */
+  /**
+   * This replica is loading a snapshot while it still serves its old data. Commands with the no_async_loading flag are
+   * rejected.
+   */
   asyncLoading: 8192,
   /**
-   * This node may be unable to run some commands, reads too: each must pass Placement.admit. It can stay set for ever.
+   * This node may be unable to serve some commands, including reads, so each command must pass Placement.admit. The bit
+   * may stay set permanently.
    */
   asksPlacement: 16384,
   /**
-   * A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands.
+   * This replica is loading a small snapshot. Commands wait instead of failing with LOADING, because Redis loads such a
+   * snapshot between two commands.
    */
   briefLoad: 32768,
 } as const;
 /**
- * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by,
- * such as the rights of users: commands that do not have their latches yet then pass the gate again. It needs no latch:
- * what checks the state word before the change holds its latches already, so later commands see its effect.
+ * The increment of the generation counter in the upper half of PROCESS.state. The generation advances whenever
+ * something changes that admission depends on, such as ACL permissions. Commands that have not acquired their latches
+ * yet are then checked by the gate again. The increment needs no latch: a command that checked the state word before
+ * the change already holds its latches, so later commands see its effect.
  */
 export const STATE_GENERATION = 1 << 16;
 /** The bits of the generation. */
 export const GENERATION_BITS = ~(STATE_GENERATION - 1);
-/** What is stored in PROCESS.state. `diskBroken` comes from the journal. */
+/**
+ * The bits that are stored in PROCESS.state. `diskBroken` is not among them, because it is derived from the journal's
+ * state.
+ */
 export const PROCESS_BITS =
   STATE.loading |
   STATE.shuttingDown |
@@ -173,44 +196,45 @@ export const PROCESS_BITS =
   STATE.briefLoad |
   GENERATION_BITS;
 export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
-/** The bits that can stay set for ever. */
+/** The bits that may stay set permanently. */
 export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.asksPlacement;
-/** With one of these bits most commands get BUSY. */
+/** While one of these bits is set, most commands fail with BUSY. */
 export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 /** With one of these bits some or all commands wait, and keys do not expire. */
 export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
 /** With one of these bits some commands wait. */
 export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
-/** With one of these bits the gate refuses or delays some commands (src/engine/dispatch/gate.ts). */
+/** While one of these bits is set, the gate rejects or delays some commands (src/engine/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same as GATE_BITS, for commands that only read. */
 export const READ_GATE_BITS =
   STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.asksPlacement | BUSY_BITS;
 
 /**
- * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must
- * be served that needs another shard, whose latch was busy; until then only the operation that serves it runs here
- * (rule "serve before release"). `locks`: MIGRATE has locked a key (rule "a moving key does not change").
+ * Bits of SHARD.interest. `waiters`, `watches` and `tracking`: a client is blocked on, watches or tracks a key of this
+ * shard. `settling`: a blocked client is ready to be served but also needs another shard whose latch was busy; until it
+ * has been served, only the operation that serves it may run on this shard (rule "serve before release"). `locks`:
+ * MIGRATE has locked a key (rule "a moving key does not change").
  */
 export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
 /**
- * Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites` marks a
- * writable replica.
+ * Bits of PROCESS.notify. They do not overlap those of INTEREST, because an operation ORs both words into one number.
+ * `localWrites` marks a writable replica.
  */
 export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as const;
 
 /** Int32 words of a shard header. */
 export const SHARD = {
   /**
-   * It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays
-   * taken.
+   * 1 if an operation failed after its first change (rule "half a change ends the process"). The shard's latch is then
+   * never released.
    */
   poisoned: 32,
   /** Bits of INTEREST, set with the first registration and cleared with the last; both under the latch. */
   interest: 48,
   /**
-   * The number of threads that have blocked clients to serve here while INTEREST.settling is set. It is used under the
-   * latch.
+   * The number of threads that have blocked clients to serve on this shard while INTEREST.settling is set. Accessed
+   * under the latch.
    */
   settlers: 49,
   /** The latch, see native-free-shm/sync/latch.ts. */
@@ -219,23 +243,23 @@ export const SHARD = {
 const SHARD_INT_WORDS = SHARD.latch + LATCH_WORDS;
 /** Float64 words of a shard header, after the Int32 words. */
 export const SHARD_F64 = {
-  /** The newest time of any operation, unix ms (rule "time per shard"). */
+  /** The latest time at which any operation has run on this shard, in Unix ms (rule "time per shard"). */
   newestMs: 0,
   /**
-   * Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by
-   * the owner.
+   * The shard's load progress: the start time in monotonic ms, the bytes to load, and the bytes loaded. The acceptor
+   * writes the first two, and the loading worker the third.
    */
   loadBeganMs: 1,
   loadTotalBytes: 2,
   loadedBytes: 3,
   /**
-   * The unix ms of the last estimate of average lifetimes. From `firstLifetime` on follows that of each database, in ms
-   * (lifetimes.ts). They are written under the latch.
+   * The Unix time in ms at which the average TTLs were last estimated. The estimates, one per database and in ms, start
+   * at `firstLifetime` (lifetimes.ts). All are written under the latch.
    */
   lifetimesMs: 4,
   /**
-   * The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock,
-   * else 0 (shard-time.ts).
+   * If the shard of a replica or follower has a time ahead of the local clock: the uptime in ms until which it waits
+   * for the deletions of expired keys. Otherwise 0 (shard-time.ts).
    */
   deletionTimeoutMs: 5,
   /**
@@ -243,7 +267,10 @@ export const SHARD_F64 = {
    * writes it.
    */
   leaderOffsetMs: 6,
-  /** The unix ms to which the time was last set back by so much that histories began anew, or 0 if never. */
+  /**
+   * The Unix time in ms to which the shard's time was last set back far enough that key histories were restarted, or 0
+   * if that never happened.
+   */
   setBackToMs: 7,
   firstLifetime: 8,
 } as const;
@@ -251,23 +278,23 @@ export const SHARD_F64 = {
 export interface ShardMemory {
   header: SharedArrayBuffer;
   roots: SharedArrayBuffer;
-  /** The number of keys by size (key-sizes.ts). */
+  /** A histogram of key sizes (key-sizes.ts). */
   sizes: SharedArrayBuffer;
   arena: ArenaMemory;
   /** The memory of a secondary index. */
   index: KeyIndexMemory;
   /** Watches and blocked clients. */
   interest: InterestMemory;
-  /** Old bytes that a snapshot needs. */
+  /** The copy-on-write data for a running snapshot. */
   snapshot: CopyOnWriteMemory;
 }
 
 export interface SharedMemory {
   process: SharedArrayBuffer;
   shards: ShardMemory[];
-  /** The key of the keyspace hash. */
+  /** The secret key of the keyspace's hash function (HalfSipHash). */
   hashKey: [number, number];
-  /** The number of entries in memory that has one per worker. `owners` says which workers run. */
+  /** The maximum number of workers, which is the size of per-worker tables. `owners` says which workers are running. */
   maxWorkers: number;
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
@@ -286,7 +313,7 @@ export interface SharedMemoryOptions {
   shards: number;
   /** The number of workers at the start. */
   workers: number;
-  /** The max number of workers. Without it no more workers can start. */
+  /** The maximum number of workers. The default is `workers`, so that no additional workers can start. */
   maxWorkers?: number;
   /** The number of databases that clients can select. */
   databases: number;
@@ -302,7 +329,10 @@ export interface SharedMemoryOptions {
   hashKey: [number, number];
 }
 
-/** Creates the memory of all shards and the process words. The pools are only reserved, so their size costs nothing. */
+/**
+ * Creates the memory of all shards and the process words. The pools only reserve address space, so unused capacity
+ * consumes no memory.
+ */
 export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   const { arenaBytes } = options;
   const pools = Array.from({ length: options.pools ?? 1 }, () => createPoolMemory(arenaBytes, spareBytes(arenaBytes)));

@@ -1,21 +1,24 @@
 /**
- * The blocked clients of one shard (BLPOP and similar commands), in order of arrival. In the arena of the interest
- * table, under the shard's latch (rule "serve before release"). A *request* holds the whole blocked command, so any
- * thread can serve it; a *waiter* is its position in the queue of one key.
+ * The queues of one shard's blocked clients (BLPOP and similar commands), in FIFO order. They are stored in the arena
+ * of the interest table, and accessed under the shard's latch (rule "serve before release"). A *request* contains the
+ * whole blocked command, so any thread can serve it. A *waiter* is a request's node in the queue of one key.
  *
- *   request   word 0 first waiter | 1 index of the client's claim word | 2 its ticket | 3 its worker | 4 command id | 5 database
- *             6 options | 7 client record | 8..9 session id, low and high | 10 arguments | lengths of the arguments | their bytes
- *   waiter    word 0 entry | 1 next | 2 previous | 3 request | 4 next waiter of the request | 5 kind | 6 it is in the queue | 7 free
+ *   request   word 0 first waiter │ 1 index of the client's claim word │ 2 the client's ticket │ 3 its worker
+ *             4 command id │ 5 database │ 6 options │ 7 client record │ 8..9 session id, low and high
+ *             10 argument count │ argument lengths │ argument bytes
+ *   waiter    word 0 entry │ 1 next │ 2 previous │ 3 request │ 4 next waiter of the request │ 5 kind
+ *             6 is queued │ 7 unused
  *
  *   entry ──first──► waiter ◄──► waiter ◄──► waiter ◄──last── entry      one queue per key
  *
- * A client that waits for keys of several shards has a request in each of them.
+ * A client that blocks on keys of several shards has a request in each of those shards.
  *
- * Invariant 1: the client's own thread frees a request and its waiters, or the thread that has served it, which reports
- *              that. Any other thread that finds one with an old ticket only removes it from the queue.
- * Invariant 2: INTEREST.waiters is set exactly while a queue of the shard is not empty.
- * Invariant 3: ENTRY_STATE has READY while the entry must be served at the end of the operation that holds the latch,
- *              and counts the waiters that also stop waiting when the key is removed (kind `group`).
+ * Invariant 1: a request and its waiters are freed either by the client's own thread, or by the thread that served the
+ * request, which reports that it has done so. Any other thread that finds a waiter with a stale ticket only unlinks it
+ * from the queue.
+ * Invariant 2: INTEREST.waiters is set if and only if some queue of the shard is not empty.
+ * Invariant 3: the READY bit of ENTRY_STATE is set while the entry must be served at the end of the operation that
+ * holds the latch. The higher bits count the waiters that are also unblocked when the key is removed (kind `group`).
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -32,8 +35,8 @@ import {
 import { INTEREST, SHARD } from './shared-memory.ts';
 
 /**
- * The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or
- * has another type.
+ * The type of value that a client waits for. `group` is a stream read through a consumer group (XREADGROUP); that
+ * client gets an error if the key is removed or changes its type.
  */
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
 export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
@@ -44,7 +47,7 @@ const READY = 1;
 const ONE_GROUP_WAITER = 2;
 const TWO_32 = 2 ** 32;
 
-// These are the words of a request.
+// Word indexes within a request.
 const FIRST_OF_REQUEST = 0;
 const CLAIM_INDEX = 1;
 const TICKET = 2;
@@ -57,7 +60,7 @@ const ID_LOW = 8;
 const ID_HIGH = 9;
 const ARGC = 10;
 
-// These are the words of a waiter.
+// Word indexes within a waiter.
 const ENTRY = 0;
 const NEXT = 1;
 const PREVIOUS = 2;
@@ -68,7 +71,7 @@ const QUEUED = 6;
 
 /** A request without its arguments. */
 export interface WaiterRequest {
-  /** The index and the ticket of the claim word. */
+  /** The index of the client's claim word, and the ticket that the word contained when the client blocked. */
   claimIndex: number;
   ticket: number;
   worker: number;
@@ -87,9 +90,7 @@ export interface WaiterRequest {
 export class WaiterQueues {
   readonly table: InterestTable;
   private readonly arena: Arena;
-  /**
-   * The index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters.
-   */
+  /** The index of the first of three counters in `roots`: waiters, keys with waiters, and keys with `group` waiters. */
   private readonly countsRoot: number;
 
   constructor(table: InterestTable) {
@@ -98,7 +99,7 @@ export class WaiterQueues {
     this.countsRoot = table.ks.databases + 1;
   }
 
-  // ---- numbers; plain reads
+  // ---- counters (non-atomic reads)
 
   waiterCount(): number {
     return this.table.roots[this.countsRoot];
@@ -109,7 +110,7 @@ export class WaiterQueues {
     return this.table.roots[this.countsRoot + 1];
   }
 
-  /** Returns the number of keys with waiters that stop waiting when the key is removed. */
+  /** Returns the number of keys that have `group` waiters, which are unblocked when the key is removed. */
   endCount(): number {
     return this.table.roots[this.countsRoot + 2];
   }
@@ -172,8 +173,8 @@ export class WaiterQueues {
   }
 
   /**
-   * Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone` means that there is no other waiter in
-   * the queue.
+   * Updates the counters for a waiter that joins (`by` = 1) or leaves (`by` = -1) a queue. `alone` means that the queue
+   * contains no other waiter.
    */
   private count(entry: number, kind: number, alone: boolean, by: number): void {
     const { table, countsRoot } = this;
@@ -201,7 +202,10 @@ export class WaiterQueues {
     table.closeIfIdle(entry);
   }
 
-  /** Frees a finished request, or up to `max` of its waiters. Returns false if there are more. */
+  /**
+   * Frees a finished request and its waiters, but at most `max` waiters per call. Returns false if waiters remain; the
+   * caller must then call it again.
+   */
   drop(request: number, max = Number.POSITIVE_INFINITY): boolean {
     const { table, arena } = this;
     let waiter = table.word(request, FIRST_OF_REQUEST);
@@ -219,7 +223,7 @@ export class WaiterQueues {
     return true;
   }
 
-  // ---- for the thread that serves
+  // ---- for the serving thread
 
   /** Returns the entry of a key with waiters, or 0 if there is none. */
   entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): number {
@@ -240,7 +244,7 @@ export class WaiterQueues {
     this.table.closeIfIdle(entry);
   }
 
-  /** Returns true if some client stops waiting when the key is removed. */
+  /** Returns true if the key has a `group` waiter, which must be unblocked when the key is removed. */
   isEndAwaited(entry: number): boolean {
     return this.table.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
   }
@@ -262,7 +266,7 @@ export class WaiterQueues {
     return this.table.word(entry, FIRST_WAITER);
   }
 
-  /** Returns the next waiter of another request in the queue. */
+  /** Returns the next waiter in the queue that belongs to a different request, or 0. */
   next(waiter: number): number {
     const { table } = this;
     const request = table.word(waiter, REQUEST);

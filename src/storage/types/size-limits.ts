@@ -13,7 +13,10 @@ export class SizeLimits {
   /** The limits of a stream node; 0 means no limit. */
   streamNodeMaxBytes = 4096;
   streamNodeMaxEntries = 100;
-  /** The seconds for which the ids of idempotent producers count, and how many are kept for each producer. */
+  /**
+   * The number of seconds for which the ids of idempotent producers are remembered, and the maximum number of ids per
+   * producer.
+   */
   streamIdmpDuration = 100;
   streamIdmpMaxSize = 100;
 }

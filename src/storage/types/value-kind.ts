@@ -1,6 +1,7 @@
 /**
- * What the keyspace needs from each type whose values are structures in the arena. A value is a root handle and an
- * encoding number (0 … 7, with a meaning per type); both are in the entry of the key.
+ * The operations that the keyspace requires of each type whose values are structures in the arena. A value is
+ * identified by a root handle and an encoding number (0 to 7, with a meaning per type); both are stored in the entry of
+ * the key.
  */
 export interface ValueKind {
   /** Returns the name that OBJECT ENCODING reports. */
@@ -10,8 +11,8 @@ export interface ValueKind {
   /** Returns the approximate number of blocks to free. It decides whether the value is freed at once or in steps. */
   freeEffort(root: number, encoding: number): number;
   /**
-   * Frees up to about `budget` blocks of a value without a key. Returns true if there are more. The last call frees the
-   * root. Allocates nothing.
+   * Frees up to about `budget` blocks of a value that no longer belongs to a key. Returns true if blocks remain. The
+   * last call frees the root. Allocates nothing.
    */
   releaseStep(root: number, encoding: number, budget: number): boolean;
   /**

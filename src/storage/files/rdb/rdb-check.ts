@@ -1,4 +1,4 @@
-/** Checks the end mark and the checksum of an RDB file, without parsing it. */
+/** Verifies the EOF opcode and the checksum of an RDB file, without parsing its entries. */
 
 import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
@@ -8,11 +8,14 @@ import { rdbSignature } from './rdb-input.ts';
 
 const SIGNATURE_BYTES = 9;
 const CHECKSUM_BYTES = 8;
-/** The first version with a checksum. */
+/** The first RDB version that has a checksum. */
 const CHECKSUM_SINCE = 5;
 const EOF = 255;
 
-/** Yields after each buffer. Throws DamageError and system errors. Accepts a checksum of 0, which stands for none. */
+/**
+ * Verifies the file, yielding after each buffer. Throws DamageError and system errors. A stored checksum of 0 means
+ * that checksums were disabled, and is accepted.
+ */
 export function* checkRdbFile(files: Files, path: string): Generator<void, void, void> {
   const fd = files.open(path, OPEN.read);
   try {

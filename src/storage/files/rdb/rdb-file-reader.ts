@@ -1,4 +1,4 @@
-/** Reads an RDB file piece by piece. */
+/** Reads an RDB file in chunks. */
 
 import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';

@@ -1,14 +1,14 @@
 /**
- * An RDB file on disk, written under a working name.
+ * Writes an RDB file to disk under a temporary name.
  *
- * Invariant 1: the file gets its final name only when it is complete and on stable storage.
+ * Invariant 1: the file is renamed to its final name only when it is complete and on stable storage.
  */
 
 import { closeQuietly, type Files, OPEN, type Rights, removeQuietly, writeAllParts } from '../../../env/files.ts';
 import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { RdbSink } from './rdb-output.ts';
 
-/** An RdbSink that writes to a file. End it with `finish` or `abandon`. */
+/** An RdbSink that writes to a file. The caller must call either `finish` or `abandon`. */
 export class RdbFileWriter implements RdbSink {
   /** The number of bytes written so far. */
   bytes = 0;

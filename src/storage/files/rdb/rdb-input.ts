@@ -1,8 +1,10 @@
 /**
- * Reads RDB data of a file or pipe and computes its checksum. If several threads read the same data, each sums up its
- * share of the blocks, as if the others were zeros; the shares together give the checksum.
+ * Reads RDB data from a file or pipe, and computes its CRC-64. If several threads read the same data, each thread
+ * checksums only its share of the blocks and treats the other blocks as zeros. The XOR of these partial checksums is
+ * the checksum of the file.
  *
- * Invariant 1: bytes that the reader's registers point to stay in place until the next read; after `heldString` longer.
+ * Invariant 1: the bytes that the reader's string registers point to stay in place until the next read, or longer if
+ * they were read with `heldString`.
  */
 
 import { isValidRdbVersion, rdbVersionName } from '../../keyspace/rdb/rdb-types.ts';
@@ -16,19 +18,21 @@ export const SIGNATURE_BYTES = 9;
 const CHECKSUM_BYTES = 8;
 const ADVICE_FOR_DAMAGE = 'Take another copy of the file, or a backup.';
 const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} With the setting rdbchecksum no it is loaded without this check.`;
-/** The first version with a checksum. */
+/** The first RDB version that has a checksum. */
 const CHECKSUM_SINCE = 5;
 
-/** A share of the checksum: the blocks whose number modulo `of` is `part`. */
+/** The blocks that one thread checksums: those whose index modulo `of` equals `part`. */
 export interface SumShare {
   part: number;
   of: number;
 }
 
-/** The share without blocks, which accepts any checksum. */
+/** An empty share, which disables checksum verification. */
 export const UNSUMMED: SumShare = { part: -1, of: 1 };
 
-/** The checksum of a share of the blocks, and the checksum in the file, as halves of 64 bits. */
+/**
+ * One thread's partial checksum and the checksum stored in the file, each as the two 32-bit halves of a 64-bit value.
+ */
 export interface ShareSum {
   low: number;
   high: number;
@@ -38,7 +42,7 @@ export interface ShareSum {
 
 export interface RdbSignature {
   version: number;
-  /** True if Valkey 9 or later has written the file. It has other value types. */
+  /** True if the file was written by Valkey 9 or later, whose value type numbers differ from Redis's. */
   isValkey: boolean;
 }
 
@@ -48,10 +52,13 @@ export function rdbSignature(head: Buffer): RdbSignature | null {
   return match === null ? null : { version: Number(match[1] ?? match[2]), isValkey: match[1] === undefined };
 }
 
-/** Thrown by `need` while the bytes are still arriving. */
+/** Thrown by `need` if the requested bytes have not been received yet. */
 export const NOT_YET = new Error('the bytes have not arrived yet');
 
-/** The base of the readers. A subclass brings the bytes, in `need`; `path` names the source in errors. */
+/**
+ * The base class of the RDB readers. A subclass supplies the bytes by implementing `need`. `path` identifies the source
+ * in error messages.
+ */
 export abstract class RdbInput extends RdbReader {
   readonly path: string;
   /** The RDB version, or 0 before the signature is read. */
@@ -60,15 +67,15 @@ export abstract class RdbInput extends RdbReader {
   /** True if `need` may throw NOT_YET. */
   readonly isArriving: boolean = false;
   private readonly share: SumShare;
-  /** Set by `checkSum` if the reader has a share of the blocks and the file has a checksum. */
+  /** Set by `checkSum` if several threads share the checksum computation and the file has a checksum. */
   shareSum: ShareSum | null = null;
-  /** The file offset of buf[0]. Bytes of `buf` before `summed` are in the checksum. */
+  /** `base` is the file offset of buf[0]. The bytes of `buf` before `summed` have been added to the checksum. */
   private base = 0;
   private summed = 0;
   private readonly crc = new Crc64();
   /**
-   * Called before the bytes of `buf` are overwritten. Returns true if they are still needed; then reading goes on in a
-   * new buffer.
+   * Called before the bytes in `buf` are overwritten. It returns true if they are still needed, in which case reading
+   * continues in a new buffer.
    */
   beforeMove: (() => boolean) | null = null;
 
@@ -91,7 +98,7 @@ export abstract class RdbInput extends RdbReader {
     throw new UnknownDataError(this.path, this.offset, `${name} is not known`, ADVICE_FOR_NEWER_FILES);
   }
 
-  /** Fetches bytes between entries. Returns false if reading cannot go on before more have arrived. */
+  /** Fetches more bytes between entries. Returns false if reading cannot continue until more bytes arrive. */
   refill(): boolean {
     return true;
   }
@@ -100,7 +107,7 @@ export abstract class RdbInput extends RdbReader {
     return new DamageError(this.path, this.offset, errorText, ADVICE_FOR_DAMAGE);
   }
 
-  /** Adds path and offset to an error in the bytes. */
+  /** Converts a parse error into a DamageError or UnknownDataError with the path and the current offset. */
   located(error: DamagedRdbError): DamageError {
     if (!(error instanceof UnknownRdbError)) return this.damage(error.message);
     return new UnknownDataError(this.path, this.offset, error.message, error.advice);
@@ -114,7 +121,7 @@ export abstract class RdbInput extends RdbReader {
     return this.base + this.pos;
   }
 
-  /** Copies the unread bytes to `target`, in which reading goes on. */
+  /** Copies the unread bytes to the start of `target`, and continues reading there. */
   protected moveTo(target: Buffer): void {
     this.sumUp();
     this.end = this.buf.copy(target, 0, this.pos, this.end);
@@ -137,7 +144,10 @@ export abstract class RdbInput extends RdbReader {
     }
   }
 
-  /** Compares the checksum, after the end mark. 0 stands for none. */
+  /**
+   * Reads and verifies the checksum that follows the EOF opcode. A stored value of 0 means no checksum. If several
+   * threads share the computation, it sets `shareSum` instead.
+   */
   checkSum(): void {
     if (this.version < CHECKSUM_SINCE) return;
     this.need(CHECKSUM_BYTES);
@@ -159,8 +169,8 @@ function wrongSum(path: string, offset: number): DamageError {
 }
 
 /**
- * Throws DamageError if the shares of all threads do not give the checksum of the file, which is in front of
- * `endOffset`.
+ * Combines the partial checksums of all threads, and throws DamageError if the result differs from the checksum stored
+ * just before `endOffset`.
  */
 export function checkShares(path: string, endOffset: number, sums: readonly (ShareSum | null)[]): void {
   let low = 0;

@@ -1,7 +1,7 @@
 /**
- * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its
- * shards and skips the others. A step runs under the latches of these shards, and never waits for them: clients may use
- * other databases meanwhile.
+ * Loads an RDB file into the shards assigned to one thread, in steps. Each thread reads the whole file, stores the keys
+ * of its own shards and skips all other keys. A step runs under the latches of those shards, and yields instead of
+ * waiting if one is busy, because clients may be using other databases during the load.
  */
 
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
@@ -24,29 +24,38 @@ import { RdbFileReader } from './rdb-file-reader.ts';
 import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
 import { MAX_SKIPPED_KEY_BYTES, RdbWalk, type SkippedKey } from './rdb-walk.ts';
 
-/** The budget of a step: a plain string costs 1, other entries 8. */
+/** The work budget of one step. A plain string costs 1, and any other entry COST_OF_OTHERS. */
 const COST_PER_STEP = 512;
 const COST_OF_OTHERS = 8;
 /** A step also ends after this many bytes. */
 const BYTES_PER_STEP = 1 << 20;
-/** Limits of the first byte of a length that takes one byte, or two. */
+/**
+ * In the RDB length encoding, a first byte below the first limit is a 6-bit length, and one below the second limit
+ * starts a 14-bit length.
+ */
 const ONE_BYTE_LENGTHS = 64;
 const TWO_BYTE_LENGTHS = 128;
-/** First byte of a string that is an integer of 1, 2 or 4 bytes. */
+/** The range of first bytes that mark a string encoded as an integer of 1, 2 or 4 bytes. */
 const INT_8 = 0xc0;
 const INT_32 = 0xc2;
-/** Opcode and 8 bytes of an expiry time, value type, two lengths. */
+/**
+ * The longest entry header that the fast path reads: the expiry opcode with its 8 bytes, the value type, and two
+ * lengths.
+ */
 const MAX_HEAD_BYTES = 14;
 const TWO_32 = 4294967296;
 const SPIN_MICROS = 20;
-/** How many keys without a value are logged by name. */
+/** The maximum number of empty keys that are logged by name. */
 const EMPTY_KEYS_NAMED = 20;
-/** Space for an entry, its string value, and growth of the table. */
+/** The memory reserved for an entry, its string value, and hash table growth. */
 const ENTRY_CAPACITY_BYTES = 1 << 20;
 
 export interface RdbLoadDeps {
   files: Files;
-  /** Which blocks this thread sums up, if several load the file. `checkShares` must follow with the results of all. */
+  /**
+   * The blocks that this thread checksums, if several threads load the file. The caller must then pass the results of
+   * all threads to `checkShares`.
+   */
   sumShare?: SumShare;
   spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
@@ -56,28 +65,30 @@ export interface RdbLoadDeps {
   /** Returns true if this thread loads the shard. */
   owns: (shard: number) => boolean;
   /**
-   * Keys that expire by this unix ms are left out. With 0 none are, because records that follow may prolong their
-   * lives.
+   * Keys that expire at or before this Unix time in ms are skipped. Pass 0 to load all keys, for example if later
+   * records may extend their TTL.
    */
   nowMs: number;
-  /** Database 0 of the file is loaded into this one. */
+  /** The database into which database 0 of the file is loaded. The other databases are shifted accordingly. */
   firstDb?: number;
-  /** Monotonic ms for the access clocks. */
+  /** The monotonic time in ms with which the LRU and LFU clocks of the keys are initialized. */
   clockMs: number;
-  /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
+  /**
+   * Receives the source code of each function library as a latin1 string. Called only on the thread that loads shard 0.
+   */
   library: (code: string) => void;
   /**
-   * If given, keys of types that Skein does not have are left out. One of the threads calls it for each, without
-   * latches. Otherwise the first one ends the load.
+   * If given, keys of types that Skein does not support are skipped, and one of the threads calls this for each such
+   * key, without holding latches. Otherwise the first such key fails the load.
    */
   skipKey?: (skipped: SkippedKey) => void;
-  /** If true, a file of a newer RDB version is refused whatever it contains (rdb-version-check strict). */
+  /** If true, a file of a newer RDB version is rejected regardless of its contents (rdb-version-check strict). */
   refusesNewerVersions?: boolean;
   /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
   progress: (bytes: number, entries: number) => void;
 }
 
-/** Thrown if the memory is too small for the file. */
+/** Thrown if there is not enough memory to load the file. */
 export class FileTooLargeError extends Error {
   constructor(
     path: string,
@@ -91,27 +102,29 @@ export class FileTooLargeError extends Error {
 export interface RdbLoaded {
   /** The RDB version of the file. */
   version: number;
-  /** The number of keys loaded, and of keys of these shards left out because their expiry time had passed. */
+  /**
+   * The number of keys loaded, and the number of keys in this thread's shards that were skipped because they had
+   * expired.
+   */
   keys: number;
   expired: number;
   /**
-   * The number of keys without a value, which bugs of old servers have written, and the names of the first ones. They
-   * are left out.
+   * The number of skipped empty keys, which old Redis versions wrote because of bugs, and the names of the first few.
    */
   empty: number;
   emptyKeys: string[];
   /** The number of keys that this thread has passed to `skipKey`. */
   skipped: number;
   streamDb: number;
-  /** Modules whose data beside the keys was left out. */
+  /** The modules whose auxiliary data was skipped. */
   modules: string[];
-  /** Null if the reader had no share of the blocks, or the file has no checksum. */
+  /** This thread's partial checksum, or null if the computation was not shared or the file has no checksum. */
   shareSum: ShareSum | null;
-  /** The end of the RDB data. Records of an append-only file may follow. */
+  /** The offset at which the RDB data ends. AOF records may follow. */
   endOffset: number;
 }
 
-/** A step yields it if the next one needs bytes that have not arrived. */
+/** The value that a load generator yields when its next step needs bytes that have not arrived yet. */
 export const WAITS = Symbol('waits');
 export type LoadSteps<Result> = Generator<unknown, Result, void>;
 
@@ -132,7 +145,7 @@ export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLo
     const load = new RdbLoad(reader, deps);
     const { skippedInStep } = load;
     let skipped = 0;
-    // All threads meet a key of an unknown type.
+    // Every thread encounters a key of an unknown type, so only the thread that loads shard 0 reports it.
     if (deps.skipKey !== undefined) load.skipKey = (one) => deps.owns(0) && skippedInStep.push(one);
     for (; ; yield) {
       while (!reader.refill()) yield WAITS;
@@ -172,10 +185,10 @@ class RdbLoad extends RdbWalk {
   private readonly shardOfSlot: Uint8Array;
   /** The batch of each shard, or null if another thread loads it. */
   private readonly batches: (StringBatch | null)[];
-  /** The database that takes the keys, and the buffer of the strings in the batches. */
+  /** The destination database of the batched strings, and the buffer that their offsets refer to. */
   private batchDb = 0;
   private batchBuf: Buffer;
-  /** True while a value is being read. Batches must not use the keyspace meanwhile. */
+  /** True while a value is being built. The batches must not be flushed to the keyspace during that time. */
   private holds = false;
   private readonly plan: TablePlan;
   private readonly clock: number;
@@ -242,8 +255,9 @@ class RdbLoad extends RdbWalk {
   }
 
   /**
-   * Reads up to `max` plain strings and integers, while they are complete in the reader's buffer. Returns their number.
-   * Does the same as `next` for each, but faster: no call is made for entries of other threads.
+   * Fast path for string entries. Reads up to `max` plain or integer-encoded strings, as long as they are completely in
+   * the reader's buffer, and returns how many it read. It has the same effect as calling `next` for each, but needs no
+   * call to skip an entry of another thread's shard.
    */
   private strings(max: number): number {
     if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
@@ -310,7 +324,10 @@ class RdbLoad extends RdbWalk {
     this.keys += count;
   }
 
-  /** Stores all batches. Returns false, which tells `beforeMove` that the buffer's bytes are not needed any more. */
+  /**
+   * Flushes all batches to the keyspace. Always returns false, which signals to `beforeMove` that the buffer may be
+   * overwritten.
+   */
   private putAll(): boolean {
     for (const batch of this.batches) if (batch !== null) this.put(batch);
     return false;
@@ -371,13 +388,14 @@ class RdbLoad extends RdbWalk {
   private skipOrRefuse(error: DamagedRdbError, keyBytes: number): void {
     if (!(error instanceof ForeignValueError)) throw error;
     const key = this.key.toString('latin1', 0, Math.min(keyBytes, MAX_SKIPPED_KEY_BYTES));
-    // Only a value whose other parts are sound is foreign, and not damaged.
+    // Parses the rest of the module value first: if that is corrupt, the error is corruption rather than an unsupported
+    // type.
     skipModuleParts(this.reader);
     if (this.skipKey === null) throw error.withKey(key);
     this.skippedInStep.push({ db: this.db, key, type: error.type });
   }
 
-  /** Throws NOT_YET before anything is built from a part of the value. */
+  /** Throws NOT_YET unless the whole value is in the buffer, so that nothing is built from an incomplete value. */
   private needValue(rdbType: number): void {
     const { pos } = this.reader;
     skipRdbValue(rdbType, this.reader);

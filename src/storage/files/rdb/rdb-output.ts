@@ -1,5 +1,5 @@
 /**
- * Writes an RDB file to a sink: gathers bytes, passes them on in large pieces, and adds the checksum.
+ * Writes an RDB file to a sink: buffers the bytes, passes them on in large chunks, and appends the checksum.
  *
  *   signature | aux fields | (select db | resize | entries …) … | eof | CRC-64
  */
@@ -10,22 +10,26 @@ import { RDB_OPCODE } from '../../keyspace/rdb/rdb-types.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 
-/** The size of a piece: small enough that checksum and write take 0.1 ms, because other threads want the core. */
+/**
+ * The chunk size. It is small enough that checksumming and writing a chunk take about 0.1 ms, so other threads soon get
+ * the core.
+ */
 const PIECE_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 8;
 
 /** Where the bytes of an RDB file go. */
 export interface RdbSink {
   /**
-   * Takes the next bytes. The buffer is reused after the call. May wait: no latch is held. Throws an error with
-   * `syscall` if the bytes cannot be delivered; the snapshot then fails with its message.
+   * Consumes the next bytes. The buffer is reused after the call. It may block, because no latch is held. It throws an
+   * error with a `syscall` property if the bytes cannot be delivered; the snapshot then fails with that error's
+   * message.
    */
   write(bytes: Buffer): void;
 }
 
-/** Writes the signature at once, then what the caller adds; `end` completes the file. */
+/** Encodes an RDB file. The constructor writes the signature, and `end` completes the file. */
 export class RdbOutput {
-  /** Takes the parts of entries. Call `flushIfLarge` between entries. */
+  /** The buffer into which the caller encodes entries. Call `flushIfLarge` between entries. */
   readonly out = new RdbWriter();
   readonly dialect: Dialect;
   private readonly sink: RdbSink;
@@ -47,7 +51,7 @@ export class RdbOutput {
     this.out.stringText(value);
   }
 
-  /** Writes a function library, or a definition. Its text has one byte per character. */
+  /** Writes a function library or a feature definition. `code` is a latin1 string. */
   library(code: string): void {
     if (isDefinitionText(code)) return this.aux(DEFINITION_AUX, code);
     this.out.byte(RDB_OPCODE.function2);
@@ -85,7 +89,7 @@ export class RdbOutput {
     this.sink.write(bytes);
   }
 
-  /** Writes the end mark and the checksum; 0 stands for no checksum. */
+  /** Writes the EOF opcode and the checksum, which is 0 if checksums are disabled. */
   end(): void {
     this.out.byte(RDB_OPCODE.eof);
     this.flush();

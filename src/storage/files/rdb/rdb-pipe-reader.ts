@@ -1,6 +1,6 @@
 /**
- * Reads a snapshot while it arrives. It never waits: if bytes are missing, `need` throws NOT_YET. The caller goes back
- * to the beginning of the entry, and tries again when `refill` returns true.
+ * Reads a snapshot while it is still being received. It never blocks: if bytes are missing, `need` throws NOT_YET. The
+ * caller then rewinds to the start of the entry, and retries when `refill` returns true.
  */
 
 import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
@@ -10,11 +10,14 @@ import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 
 const NAME = 'The snapshot of the master';
 const BUFFER_BYTES = 256 * 1024;
-/** Each thread holds a whole entry in its buffer. So a larger one comes through a file, if the server can write one. */
+/**
+ * The largest entry that can be loaded directly from the socket, since each thread buffers a whole entry. A snapshot
+ * with a larger entry is loaded through a file instead, if the server can write files.
+ */
 export const MAX_ENTRY_BYTES = { withFiles: 128 * 2 ** 20, withoutFiles: 2 ** 30 };
 /**
- * The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can
- * create.
+ * The value reported as `bytesLeft`, since the real length is unknown. It bounds the table size that a corrupt key
+ * count can cause.
  */
 const ASSUMED_BYTES = 96 * 2 ** 20;
 
@@ -26,7 +29,7 @@ export class EntryTooLargeError extends DamageError {
   }
 }
 
-/** Thrown if the transfer breaks off before the end of the snapshot. */
+/** Thrown if the transfer is interrupted before the end of the snapshot. */
 export class PipeCutError extends DamageError {
   constructor(offset: number) {
     super(NAME, offset, 'the rest did not come', '', 'ends');
@@ -40,13 +43,15 @@ export class RdbPipeReader extends RdbInput {
   private readonly reader: number;
   private readonly freedCapacity: () => void;
   private readonly maxEntryBytes: number;
-  /** True once all bytes of the snapshot have been in the buffer. */
+  /** True once the last byte of the snapshot has been read from the pipe. */
   private hasAll = false;
   private isStarved = false;
   /** The next attempt needs this many bytes in the buffer. */
   private wanted = 0;
 
-  /** `reader` is its number in the pipe. `freedCapacity` wakes the writer. */
+  /**
+   * `reader` is this thread's reader number in the pipe. `freedCapacity` is called after each read, to wake the writer.
+   */
   constructor(
     pipe: BroadcastPipe,
     reader: number,
@@ -78,7 +83,7 @@ export class RdbPipeReader extends RdbInput {
     return true;
   }
 
-  /** Reads from the pipe. Returns false if it has no news. */
+  /** Reads from the pipe into the buffer. Returns false if no new bytes are available and the pipe has not ended. */
   private receive(): boolean {
     const bytes = this.pipe.read(this.reader, this.buf.subarray(this.end));
     if (bytes === PIPE.gone) throw new PipeCutError(this.offset);
@@ -91,8 +96,8 @@ export class RdbPipeReader extends RdbInput {
   }
 
   /**
-   * Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few
-   * times.
+   * Prepares the buffer for the next attempt. Each attempt waits for twice as many bytes, so a long entry is parsed
+   * only a logarithmic number of times.
    */
   private ensureCapacity(): void {
     const left = this.end - this.pos;

@@ -14,7 +14,9 @@ export interface RdbSurveyed {
   keys: number;
   expiries: number;
   libraries: number;
-  /** The number of databases with keys, and the setting `databases` that they need. */
+  /**
+   * The number of databases that contain keys, and the minimum value of the `databases` setting that the file needs.
+   */
   databases: number;
   databasesNeeded: number;
   /** The size of the RDB data. Records of an append-only file may follow. */

@@ -19,36 +19,42 @@ import type { RdbInput } from './rdb-input.ts';
 const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename it on the server that wrote the file.`;
 const ADVICE_FOR_MOVES = 'Save again on the server that wrote the file, after the slots have been moved.';
 
-/** A key whose value was left out, because Skein does not have its type. */
+/** A key that was skipped because Skein does not support its type. */
 export interface SkippedKey {
   db: number;
-  /** The beginning of the key, one byte per character. */
+  /** The first MAX_SKIPPED_KEY_BYTES bytes of the key, as a latin1 string. */
   key: string;
   type: string;
 }
 
 export const MAX_SKIPPED_KEY_BYTES = 1024;
 
-/** Call `next` until it returns true. Each key goes to `entry`, which must read its value. */
+/**
+ * Parses the opcodes of an RDB file. Call `next` until it returns true. For each key it calls `entry`, which must
+ * consume the value.
+ */
 export abstract class RdbWalk {
-  /** If set, it takes the keys of types that Skein does not have. Otherwise the first one is an error. */
+  /**
+   * If set, it is called for each key of a type that Skein does not support, and the key is skipped. Otherwise such a
+   * key throws.
+   */
   skipKey: ((skipped: SkippedKey) => void) | null = null;
-  /** The number of function libraries so far. */
+  /** The number of function libraries read so far. */
   libraries = 0;
-  /** The database in which the replication stream goes on. */
+  /** The database selected in the replication stream at the snapshot point (aux field `repl-stream-db`). */
   streamDb = 0;
-  /** Modules with data beside the keys, which is skipped. */
+  /** The modules whose auxiliary data was skipped. */
   readonly modules = new Set<string>();
   protected readonly reader: RdbInput;
   protected db = 0;
   /** The expiry time of the next entry, in unix ms. */
   protected expiry = NO_EXPIRY;
-  /** How the next entry was used, or -1 if the file does not say. */
+  /** The LRU idle time and the LFU frequency of the next entry, each -1 if the file does not specify it. */
   protected idleSeconds = -1;
   protected frequency = -1;
   private readonly databases: number;
 
-  /** `databases` is how many the server has. */
+  /** `databases` is the number of databases of this server. */
   constructor(reader: RdbInput, databases: number) {
     this.reader = reader;
     this.databases = databases;
@@ -60,10 +66,10 @@ export abstract class RdbWalk {
   /** Called when entries of another database follow. */
   protected selected(): void {}
 
-  /** Called with the number of keys of the database, as the file has it. It may be wrong. */
+  /** Called with the key count that the file announces for the current database. The count may be wrong. */
   protected expect(_keys: number): void {}
 
-  /** Called with a function library or a definition: its text, one byte per character. */
+  /** Called with the source of a function library or a feature definition, as a latin1 string. */
   protected library(_code: string): void {}
 
   private aux(): void {
@@ -76,10 +82,10 @@ export abstract class RdbWalk {
       this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
   }
 
-  /** Reads an entry from its key on. Throws if its type or the length of its key is not supported. */
+  /** Reads an entry, starting at its key. Throws if its type is not supported or its key is too long. */
   private readEntry(rdbType: number): void {
     const { reader, db } = this;
-    // The look at a module's id can fetch bytes of the file, which would overwrite the key.
+    // The key must be held, because peeking at the module id may refill the buffer and overwrite it.
     if (rdbType === RDB_TYPE.moduleValue) reader.heldString();
     else reader.string();
     const bytes = reader.sEnd - reader.sStart;
@@ -131,12 +137,14 @@ export abstract class RdbWalk {
         this.libraries++;
         return false;
       case RDB_OPCODE.slotInfo:
-        // These are the slot number, its keys, and its keys with an expiry time: hints like those of resizeDb.
+        // Skips the slot number, its key count and its count of keys with an expiry time. Like resizeDb, these are only
+        // sizing hints.
         for (let i = 0; i < 3; i++) reader.length();
         return false;
       case RDB_OPCODE.moduleAux:
         this.modules.add(moduleName(reader.bigLength()));
-        // These say when the data was written.
+        // Skips the two fields (`when_opcode` and `when`) that say whether the module wrote this data before or after
+        // the keys.
         reader.length();
         reader.length();
         skipModuleParts(reader);
@@ -149,7 +157,7 @@ export abstract class RdbWalk {
         if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
-    // No key follows, so reading one would make a sound file look damaged.
+    // An unknown opcode is not followed by a key, so trying to read one would make an intact file look corrupt.
     if (code >= FIRST_OPCODE && !isKnownRdbType(code, reader)) refuseOpcode(code);
     this.readEntry(rdbTypeOf(code, reader.isValkey));
     this.expiry = NO_EXPIRY;

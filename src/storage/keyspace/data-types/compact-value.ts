@@ -5,7 +5,7 @@ import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 /** The number of that encoding in both types. */
 export const COMPACT = 0;
 
-/** Writes the compact list `handle` unchanged. */
+/** Writes the compact list `handle` byte for byte as one RDB string. */
 export function writeCompactList(blocks: BlockView, out: RdbWriter, handle: number): void {
   blocks.open(handle);
   const start = blocks.byte;

@@ -15,14 +15,14 @@ import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
 import { COMPACT, writeCompactList } from './compact-value.ts';
 
 const FIELD_EXPIRY_MARK = Buffer.from('!!hexpire!!', 'latin1');
-/** The forms that are one string. */
+/** The RDB types in which the whole hash is serialized as one string. */
 const PACKED: readonly number[] = [
   RDB_TYPE.hashZipmap,
   RDB_TYPE.hashZiplist,
   RDB_TYPE.hashListpack,
   RDB_TYPE.hashListpackWithPlainExpiries,
 ];
-/** The forms that large hashes have. */
+/** The RDB types of large hashes, which are serialized field by field. */
 const LARGE_FORMS: readonly number[] = [RDB_TYPE.hash, RDB_TYPE.hashWithExpiries, RDB_TYPE.hashOfValkey];
 
 export const HASH_TYPE: DataType = {
@@ -84,7 +84,7 @@ function skipHash(rdbType: number, from: RdbReader): void {
 
 function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuilder {
   const { hashes } = to.values;
-  // See readPairs.
+  // The base of the relative field expiry times; see readPairs.
   let earliest = 1;
   return (from, copy) => {
     if (copy.root === 0) {
@@ -92,13 +92,13 @@ function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuild
       from.length();
       hashes.create(Number.POSITIVE_INFINITY, 0, 0, 0);
     } else hashes.open(copy.root, copy.encoding, 0);
-    // Space for the whole piece is already reserved.
+    // The reserve callback does nothing, because memory for the whole chunk is already reserved.
     while (from.pos < from.end) readPairs(to, from, 1, rdbType, earliest, () => {});
     return hashes;
   };
 }
 
-/** Includes expired fields that are not removed yet, as with keys. */
+/** Adds a hash to a digest. As with keys, expired fields that have not been removed yet are included. */
 function addHash(digest: Buffer, ks: Keyspace, h: number): void {
   const { hashes } = ks.values;
   hashes.open(ks.structure(h), ks.encodingOf(h), 0);

@@ -39,7 +39,7 @@ export const LIST_TYPE: DataType = {
       from.skipString();
     }
   },
-  // The reader takes over whole nodes, which is fast enough to do at once.
+  // The reader copies whole nodes, so it is fast enough to deserialize a list in one step.
   copy: (encoding) => (encoding === LIST_ENCODING.compact ? 'block' : 'whole'),
   digest: addList,
   defragment: (ks, root, encoding, mover) =>

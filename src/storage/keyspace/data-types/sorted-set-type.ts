@@ -18,7 +18,7 @@ import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
 import { COMPACT, writeCompactList } from './compact-value.ts';
 
-/** The bytes of a member's entry at which its score and its name begin; see sorted-set-index.ts. */
+/** The byte offsets of the score and the member in a member's entry; see sorted-set-index.ts. */
 const SCORE_AT = 8;
 const MEMBER_AT = 16;
 

@@ -33,7 +33,7 @@ export const STREAM_TYPE: DataType = {
   },
   readInSteps: readStream,
   skip: skipStream,
-  // The reader takes over whole nodes, which is fast enough to do at once.
+  // The reader copies whole nodes, so it is fast enough to deserialize a stream in one step.
   copy: () => 'whole',
   digest: addStream,
   defragment: (ks, root, _encoding, mover) => ks.values.streams.defragment(root, mover),
@@ -64,8 +64,8 @@ function skipLengths(from: RdbReader, count: number): void {
 
 function skipStream(rdbType: number, from: RdbReader): void {
   from.skipStrings(from.length() * 2);
-  // These are the length and the last id; newer forms add the first id, the max deleted id and the number of added
-  // entries.
+  // Skip the length and the last id. Newer RDB types also store the first id, the max deleted id and the number of
+  // added entries.
   skipLengths(from, rdbType === RDB_TYPE.streamListpacks ? 3 : 8);
   for (let groups = from.length(); groups > 0; groups--) {
     from.skipString();
@@ -87,7 +87,7 @@ function skipStream(rdbType: number, from: RdbReader): void {
 }
 
 function skipProducers(from: RdbReader): void {
-  // These are the duration and the max number of ids.
+  // Skip the idempotency duration and the maximum number of ids.
   skipLengths(from, 2);
   for (let producers = from.length(); producers > 0; producers--) {
     from.skipString();
@@ -96,7 +96,7 @@ function skipProducers(from: RdbReader): void {
       skipLengths(from, 2);
     }
   }
-  // These are the counts of added ids and of duplicates.
+  // Skip the counters of added ids and of duplicates.
   skipLengths(from, 2);
 }
 
@@ -105,7 +105,7 @@ function mixElement(digest: Buffer, element: ElementReader): void {
   else mixInto(digest, element.buf.subarray(element.vStart, element.vEnd));
 }
 
-/** Adds the entries in their order, without the groups. */
+/** Adds the stream's entries to a digest, in order. Consumer groups are not included. */
 function addStream(digest: Buffer, ks: Keyspace, h: number): void {
   const { streams } = ks.values;
   const { cursor } = streams;

@@ -1,6 +1,7 @@
 /**
- * A glob pattern to match many texts, as KEYS does. A client may send a pattern of megabytes: `[aaaa…]`, or a million
- * stars. Matching would read it again for each byte of each key, so a long pattern is shortened first.
+ * A glob pattern that is matched against many strings, as in KEYS. A client may send a pattern of megabytes, such as
+ * `[aaaa…]` or a million stars. Matching would reread it for each byte of each key, so a long pattern is first
+ * rewritten to a shorter equivalent.
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -20,7 +21,7 @@ const MAX_CLASS_BYTES = 2 * 256 + 2;
 
 /** A reusable glob pattern with the syntax of `globMatch`. It matches everything until `set` is called. */
 export class GlobPattern {
-  /** True if the pattern is `*` or none was set, so that every text matches. */
+  /** True if the pattern is `*` or none was set, so that every string matches. */
   isAll = true;
   private buf: Uint8Array = new Uint8Array(0);
   private start = 0;
@@ -41,7 +42,7 @@ export class GlobPattern {
   }
 }
 
-/** Returns a pattern that matches the same texts, without repeated stars and repeated members of classes. */
+/** Returns an equivalent pattern without long runs of stars and without duplicate members in long character classes. */
 function shortened(pattern: Uint8Array): Uint8Array {
   const out = newArray(Uint8Array, pattern.length);
   let length = 0;
@@ -49,7 +50,7 @@ function shortened(pattern: Uint8Array): Uint8Array {
     const from = p;
     if (pattern[p] === STAR) {
       while (p < pattern.length && pattern[p] === STAR) p++;
-      // Keep two stars, not one: the pattern `*` matches the empty text, `**` does not.
+      // Keep two stars, not one: the pattern `*` matches the empty string, but `**` does not.
       out.fill(STAR, length, (length += Math.min(p - from, 2)));
       continue;
     }

@@ -87,7 +87,7 @@ export function globMatch(
   te: number,
   nocase: boolean,
 ): boolean {
-  // As in Redis, the empty text matches the empty pattern and `*`, but not `**`.
+  // As in Redis, the empty string matches the empty pattern and `*`, but not `**`.
   if (ts === te) return ps === pe || (pe - ps === 1 && pattern[ps] === STAR);
   let p = ps;
   let t = ts;

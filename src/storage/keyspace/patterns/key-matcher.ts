@@ -1,4 +1,7 @@
-/** The first word of a rule in the settings durability-rule and memory-rule: `db:<number>`, or a pattern as in KEYS. */
+/**
+ * The key selector that begins a rule in the settings durability-rule and memory-rule: `db:<number>`, or a glob pattern
+ * as in KEYS.
+ */
 import { globMatch } from './glob.ts';
 
 const DATABASE = /^db:(\d+)$/;

@@ -1,10 +1,10 @@
 /**
- * What other servers can read. The writers of RDB files and DUMP payloads, MIGRATE and the replication stream all ask
- * here.
+ * A dialect describes the RDB types and commands that a given server version can read. The writers of RDB files and
+ * DUMP payloads, MIGRATE and the replication stream all consult it.
  *
- * The servers differ in three kinds of data: expiry times of hash fields, ids of idempotent producers, and nacked
- * entries. A writer leaves out what its dialect lacks and says so (`RdbValueWriter.isLossy`); its caller must then
- * refuse, or count the loss.
+ * Servers differ in their support for three kinds of data: expiry times of hash fields, ids of idempotent stream
+ * producers, and nacked stream entries. A writer omits what its dialect cannot represent and reports this through
+ * `RdbValueWriter.isLossy`; the caller must then fail the operation or count the loss.
  */
 import { MIN_VALKEY_VERSION, RDB_TYPE, RDB_VERSION } from './rdb-types.ts';
 
@@ -15,21 +15,24 @@ export type DialectName = PeerDialectName | 'skein';
 
 export interface Dialect<Name extends DialectName = DialectName> {
   readonly name: Name;
-  /** The first nine bytes of an RDB file. Servers that are too old for the dialect refuse the file by them. */
+  /**
+   * The first nine bytes of an RDB file. Servers that are too old for the dialect reject the file based on this
+   * signature.
+   */
   readonly signature: string;
-  /** The RDB_TYPE of a hash whose fields have expiry times. `RDB_TYPE.hash` leaves them out. */
+  /** The RDB_TYPE for a hash whose fields have expiry times. With `RDB_TYPE.hash`, the expiry times are omitted. */
   readonly timedHashType: number;
   /**
-   * The RDB_TYPE of a stream without producers and nacked entries. From `streamListpacks3` on it has the active time of
-   * consumers.
+   * The RDB_TYPE for a stream without producers or nacked entries. `streamListpacks3` and later types include the
+   * active time of consumers.
    */
   readonly streamType: number;
   /**
-   * The RDB_TYPE of a stream that has them. A type before `streamListpacks5` leaves out the producers, and gives nacked
-   * entries a consumer.
+   * The RDB_TYPE for a stream with producers or nacked entries. Types before `streamListpacks5` omit the producers, and
+   * assign nacked entries to a placeholder consumer.
    */
   readonly richStreamType: number;
-  /** The commands among NEWER_RECORDS that its servers run. */
+  /** The commands among NEWER_RECORDS that servers of this dialect support. */
   readonly records: readonly string[];
 }
 
@@ -40,7 +43,7 @@ const REDIS_7_4_VERSION = 12;
 
 const redisSignature = (version: number): string => `REDIS${String(version).padStart(4, '0')}`;
 
-/** This dialect is for Redis 7.0 and 7.2, and Valkey 7 and 8. All later servers read it, too. */
+/** The dialect of Redis 7.0 and 7.2, and of Valkey 7 and 8. All later servers can also read it. */
 export const REDIS_7: Dialect<'redis-7'> = {
   name: 'redis-7',
   signature: redisSignature(RDB_VERSION),
@@ -61,8 +64,8 @@ const REDIS_7_4: Dialect<'redis-7.4'> = {
 };
 
 /**
- * This dialect is for Redis 8.8 and later. It has the signature of 7.4, so that the versions between them can read it
- * as long as no stream needs more.
+ * The dialect of Redis 8.8 and later. It uses the signature of Redis 7.4, so that the versions in between can read a
+ * file as long as no stream requires a newer RDB type.
  */
 const REDIS_8: Dialect<'redis-8'> = {
   ...REDIS_7_4,
@@ -79,8 +82,8 @@ const VALKEY_9: Dialect<'valkey-9'> = {
 };
 
 /**
- * For Skein's own files and records, and for readers that are not known. Each value has the form of Redis 7.0 unless it
- * needs a newer one, so an old server either gets all data or fails.
+ * The dialect for Skein's own files and records, and for unknown readers. Each value is written in the Redis 7.0 format
+ * unless it requires a newer one, so an old server either loads all data or fails.
  */
 export const OWN_DIALECT: Dialect = {
   ...REDIS_8,
@@ -89,7 +92,7 @@ export const OWN_DIALECT: Dialect = {
   streamType: REDIS_7.streamType,
 };
 
-/** Keeps everything, also the active time of consumers. It is for copies that only Skein reads. */
+/** A lossless dialect that also preserves the active time of consumers. Used for copies that only Skein reads. */
 export const EXACT_DIALECT: Dialect = REDIS_8;
 
 export const DIALECTS = {
@@ -111,8 +114,8 @@ export function canRead(reader: PeerDialectName, written: PeerDialectName): bool
 }
 
 /**
- * Returns the dialect of a server, by the name (`redis`, `valkey`) and version (`8.8.0`) that it gives. Unknown ones
- * get that of Redis 7.0.
+ * Returns the dialect of a server from the name (`redis`, `valkey`) and version (`8.8.0`) that it reports. Unknown
+ * servers get the dialect of Redis 7.0.
  */
 export function dialectOfVersion(server: string, version: string): PeerDialectName {
   const [major, minor] = version.split('.').map(Number);
@@ -123,7 +126,7 @@ export function dialectOfVersion(server: string, version: string): PeerDialectNa
 }
 
 /**
- * Returns the dialect of the server whose reply to `INFO server` is `info`. A Skein reads that of Redis 8, whatever
+ * Returns the dialect of a server from its reply to `INFO server`. A Skein server reads the Redis 8 dialect, whichever
  * version it reports.
  */
 export function dialectOfInfo(info: string): PeerDialectName {
@@ -134,7 +137,10 @@ export function dialectOfInfo(info: string): PeerDialectName {
   return dialectOfVersion(server, versionOf(server) ?? '');
 }
 
-/** Returns the major version of a Redis, by the same two texts as `dialectOfVersion`, and 0 for any other server. */
+/**
+ * Returns the major version of a Redis server, or 0 for any other server. The parameters are those of
+ * `dialectOfVersion`.
+ */
 export function redisVersionOf(server: string, version: string): number {
   return server === 'redis' ? Number(/^\d{1,3}(?=\.)/.exec(version) ?? 0) : 0;
 }

@@ -1,7 +1,8 @@
 /**
- * What the types share that have the form of a Redis module's value in files and payloads:
+ * Helpers for types that are serialized as Redis module values in RDB files and DUMP payloads. A module value is a
+ * sequence of typed fields, called parts:
  *
- *   | module id | parts, each with its kind (MODULE_PART) before it | end mark |
+ *   | module id | parts, each preceded by its kind (MODULE_PART) | end mark |
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
@@ -12,10 +13,13 @@ import type { DataType, ValueSink } from '../data-type.ts';
 import { MODULE_PART, skipModuleParts } from './rdb-foreign-values.ts';
 import { ForeignValueError, moduleName } from './rdb-unknown.ts';
 
-/** Begins behind the id, reads up to and with the end mark, and yields between elements. */
+/** Reads a module value from just after its module id, up to and including the end mark. Yields between elements. */
 type PartsReader = (from: RdbReader, sink: ValueSink) => Iterable<void>;
 
-/** Returns the members of a DataType that read: the form with `moduleId`, and `otherForms` by their ids. */
+/**
+ * Returns the deserialization members of a DataType. Values with `moduleId` are read by `readParts`; `otherForms` lists
+ * additional module ids with their readers.
+ */
 export function moduleReaders(
   moduleId: bigint,
   readParts: PartsReader,
@@ -40,13 +44,13 @@ export function moduleReaders(
   };
 }
 
-/** Writes a whole number that is not negative as a part. */
+/** Writes a non-negative integer as an `unsigned` part of a module value. */
 export function writeNumberPart(out: RdbWriter, n: number): void {
   out.length(MODULE_PART.unsigned);
   out.length(n);
 }
 
-/** Reads the kind of the next part. Throws DamagedRdbError if it is another one. */
+/** Reads the kind of the next part, and throws DamagedRdbError if it is not `kind`. */
 export function expectPart(from: RdbReader, kind: keyof typeof MODULE_PART): void {
   if (from.length() !== MODULE_PART[kind])
     throw new DamagedRdbError(`the value of a module lacks a part of the kind ${kind}`);
@@ -58,7 +62,10 @@ export function readNumberPart(from: RdbReader): number {
   return from.length();
 }
 
-/** Returns a string part in a buffer of its own, and yields within a long one. Throws DamagedRdbError. */
+/**
+ * Reads a string part into a new buffer, and yields while it reads a long string. Throws DamagedRdbError, also if the
+ * string is longer than `maxBytes`.
+ */
 export function* readStringPart(from: RdbReader, maxBytes: number): Generator<void, Buffer> {
   const checked = (bytes: number): number => {
     if (bytes > maxBytes) throw new DamagedRdbError('the value of a module has a part that is too long');
@@ -71,8 +78,9 @@ export function* readStringPart(from: RdbReader, maxBytes: number): Generator<vo
 }
 
 /**
- * Gives up a value of the form `id` that may be sound, but has something that Skein cannot use. The reader must be
- * before a part, so that a load can skip the rest and leave the key out.
+ * Throws ForeignValueError for a value with module id `id` that may be valid, but contains something that Skein does
+ * not support. The reader must be positioned at the start of a part, so that a load can skip the remaining parts and
+ * omit the key.
  */
 export function refuseModuleValue(id: bigint, what: string): never {
   throw new ForeignValueError(moduleName(id), what);

@@ -1,6 +1,6 @@
 /**
- * Makes the value of a long DUMP payload in steps, before RESTORE runs. No key has the value meanwhile, so other
- * commands may run between them.
+ * Deserializes a long DUMP payload incrementally, before RESTORE runs. The value does not belong to a key yet, so other
+ * commands may run between the steps.
  */
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -10,16 +10,16 @@ import type { Keyspace } from '../keyspace.ts';
 import { hasNoChecksum, PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
 
-/** A shorter payload is read at once. */
+/** Payloads shorter than this are deserialized in one step. */
 export const LONG_PAYLOAD_BYTES = 64 * 1024;
 const CHECKED_BYTES_PER_STEP = 64 * 1024;
 const READ_BYTES_PER_STEP = 8 * 1024;
 const CHECKSUM_BYTES = 8;
 
-/** Prepares the record of the command for bytes [start, end) of the payload. Called under the latch. */
+/** Prepares the command's journal record for bytes [start, end) of the payload. Called under the latch. */
 type OnPart = (start: number, end: number) => void;
 
-/** Makes a value from an argument that is no DUMP payload (CommandSpec.payloadSource). */
+/** Builds a value from an argument that is not a DUMP payload (CommandSpec.payloadSource). */
 export interface ValueSource {
   /** The id of the value's type. */
   readonly type: number;
@@ -32,10 +32,10 @@ export class PayloadBuild {
   readonly ks: Keyspace;
   readonly reader: RdbReader;
   readonly value: RdbValueReader;
-  /** What makes the value, or null if the payload is that of DUMP. */
+  /** The builder of the value, or null if the payload is a DUMP payload. */
   readonly source: ValueSource | null;
   isDone = false;
-  /** True if the checksum is right or absent. Otherwise nothing is read. */
+  /** True if the checksum is correct or absent. Otherwise the payload is not deserialized. */
   isWhole = false;
   private outcome: number = READ.ok;
   private isTaken = false;
@@ -50,9 +50,9 @@ export class PayloadBuild {
     this.steps = source === null ? this.run(payload, onPart) : this.runSource(source, payload.length, onPart);
   }
 
-  /** Does the next step. The latch must be held, as for the other methods. */
+  /** Performs the next step. Like the other methods, it requires the latch. */
   step(): void {
-    // The memory rules may change between steps.
+    // Charge no key's account until `take`, because the memory rules may change between steps.
     this.ks.arena.account = NO_KEY;
     this.isDone = this.steps.next().done === true;
   }
@@ -80,14 +80,14 @@ export class PayloadBuild {
     this.outcome = yield* this.value.buildInSteps(source.type, source.build(this.value));
   }
 
-  /** True if there is a value that only `drop` would free. */
+  /** True if a value has been allocated and not taken, so that it would leak without `drop`. */
   get hasValue(): boolean {
     return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
   }
 
   /**
-   * Hands the value to the caller and charges it to the arena's current account. Returns one of READ, like
-   * RdbValueReader.read.
+   * Transfers ownership of the value to the caller and charges it to the arena's current account. Returns one of READ,
+   * like RdbValueReader.read.
    */
   take(): number {
     const { accounts, arena, values } = this.ks;

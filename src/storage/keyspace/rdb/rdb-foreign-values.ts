@@ -1,35 +1,41 @@
 /**
- * Values of types that Skein does not have, but whose end it can find: those of modules, and the arrays of Redis 8.8.
- * They can be left out.
+ * Foreign values are values of types that Skein does not support but can skip in RDB data: values of unknown modules,
+ * and the arrays of Redis 8.8. A load can omit them.
  */
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { isKnownRdbType } from '../data-type-table.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 import { moduleName } from './rdb-unknown.ts';
 
-/** Kinds of parts in a module's data. Each part begins with its kind as a length. */
+/** The kinds of parts (typed fields) in a module's data. Each part begins with its kind, encoded as an RDB length. */
 export const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 /** Kinds of elements of an array. */
 const ELEMENT = { string: 0, integer: 1, double: 2, shortString: 3 } as const;
-/** Modules name their commands `module.command`. The others write arrays. */
+/**
+ * Matches the commands that write foreign values: module commands, which are named `module.command`, and the array
+ * commands.
+ */
 const FOREIGN_WRITES = /^(?:\w+\.\w+|ar(?:set|mset|del|delrange|insert|ring|seek))$/i;
 
-/** Returns true if the value at `from`, which has this form, can only be skipped. */
+/**
+ * Returns true if the value at `from`, whose RDB type is `rdbType`, is a foreign value: it can be skipped but not
+ * loaded.
+ */
 export function isForeignRdbType(rdbType: number, from: RdbReader): boolean {
   return (rdbType === RDB_TYPE.moduleValue && !isKnownRdbType(rdbType, from)) || rdbType === RDB_TYPE.array;
 }
 
 /**
- * Returns true if a command that Skein does not know writes such values. Any other one might change a value that Skein
- * has.
+ * Returns true if a command that Skein does not implement writes foreign values. Any other unknown command might modify
+ * a value that Skein stores.
  */
 export function writesForeignValues(command: string): boolean {
   return FOREIGN_WRITES.test(command);
 }
 
 /**
- * Moves `from` behind a value for which `isForeignRdbType` holds. Returns the name of its type, as the command TYPE has
- * it.
+ * Advances `from` past a value for which `isForeignRdbType` is true. Returns the name of its type, as the TYPE command
+ * reports it.
  */
 export function skipForeignValue(rdbType: number, from: RdbReader): string {
   if (rdbType === RDB_TYPE.array) {
@@ -43,7 +49,7 @@ export function skipForeignValue(rdbType: number, from: RdbReader): string {
 
 function skipArray(from: RdbReader): void {
   const elements = from.length();
-  // This is the index of the last ARINSERT, if there was one.
+  // Skip the index of the last ARINSERT, if present.
   if (from.length() === 1) from.bigLength();
   for (let left = elements; left > 0; left--) {
     from.bigLength();

@@ -29,8 +29,8 @@ const TABLES: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table,
- * however small. `reserve` claims space in the shard, or throws.
+ * Reads a hash into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a hash that was serialized as
+ * a table keeps the table encoding, however small it is. `reserve` reserves memory in the shard, or throws.
  */
 export function readRdbHash(
   ks: Keyspace,
@@ -75,8 +75,9 @@ export function readRdbHash(
 }
 
 /**
- * Works like readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened
- * then. Calls `made` whenever root or encoding may have changed: the caller frees the hash if reading fails.
+ * Like readRdbHash, for RDB types that are written field by field. Yields after each field; other hashes may be opened
+ * while it is suspended. Calls `onRootChanged` whenever the root or encoding may have changed, so that the caller can
+ * free the hash if reading fails.
  */
 export function* readHashFields(
   ks: Keyspace,
@@ -115,7 +116,10 @@ function fill(ks: Keyspace, read: () => void): void {
   }
 }
 
-/** Adds `count` fields with their values to the open hash. `earliest` is the expiry time that is written as 1. */
+/**
+ * Reads `count` field-value pairs into the open hash. Expiry times are stored relative to `earliest`: 1 means
+ * `earliest`, and 0 means no expiry. Valkey's type stores absolute times instead.
+ */
 export function readPairs(
   ks: Keyspace,
   from: RdbReader,
@@ -163,7 +167,9 @@ function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (byte
   }
 }
 
-/** Returns a copy of the element: the text of an integer is only valid for a few reads. */
+/**
+ * Returns a copy of the element, because the buffer with the decimal form of an integer is reused after a few reads.
+ */
 function elementOf(list: CompactList, source: number, at: number): Buffer {
   list.read(source, at);
   return copyOf(list.vBuf, list.vStart, list.vEnd);

@@ -24,13 +24,16 @@ export const TEMPLATE_FORMS: readonly number[] = [
   RDB_TYPE.hashTemplateArrayReference,
 ];
 const NAMES_FORMAT = { listpack: 0, strings: 1 } as const;
-/** Bounds the names of one template after decompression. */
+/** The maximum total size of the field names of one template, after decompression. */
 const MAX_NAMES_BYTES = 2 ** 29;
 
-/** Takes the field `name.sBuf[sStart, sEnd)` with the value buf[start, end). */
+/** Receives one field: the name is `name.sBuf[sStart, sEnd)`, and the value is buf[start, end). */
 type AddField = (name: RdbReader, buf: Buffer, start: number, end: number) => void;
 
-/** Collects the names of a template in one buffer, so that their number does not count against the heap. */
+/**
+ * Collects the field names of a template in one buffer, so that a large number of names does not consume JavaScript
+ * heap.
+ */
 class TemplateBuilder {
   private readonly out = new RdbWriter();
   private count = 0;
@@ -123,7 +126,7 @@ function* namesOf({ count, names }: HashTemplate): Generator<RdbReader> {
   }
 }
 
-/** Moves `from` behind a hash of one of TEMPLATE_FORMS. Throws DamagedRdbError. */
+/** Advances `from` past a hash whose RDB type is in TEMPLATE_FORMS. Throws DamagedRdbError. */
 export function skipTemplateHash(rdbType: number, from: RdbReader): void {
   if (isArrayForm(rdbType)) return from.skipStrings(readArrayTemplate(rdbType, from).count);
   if (rdbType === RDB_TYPE.hashTemplateListpack) readInlineNames(from);

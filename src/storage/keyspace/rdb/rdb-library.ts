@@ -9,8 +9,8 @@ export function readRdbLibrary(opcode: number, from: RdbReader): string | null {
 }
 
 /**
- * Reads a library of the release candidates of Redis 7.0. They wrote name, engine and description apart from the code,
- * whose first line has them today.
+ * Reads a library in the format of the Redis 7.0 release candidates, which stored the name, engine and description
+ * separately from the code. Returns the code with the shebang line that the current format requires.
  */
 function readPreGa(from: RdbReader): string {
   const name = from.stringText();

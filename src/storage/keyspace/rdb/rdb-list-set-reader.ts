@@ -1,6 +1,6 @@
 /**
- * Reads lists and sets of all RDB types. After each change of root or encoding `made` is called: the caller frees the
- * value if reading fails.
+ * Reads lists and sets of all RDB types. The readers call `onRootChanged` after each change of the root or encoding, so
+ * that the caller can free the value if reading fails.
  */
 
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
@@ -50,7 +50,10 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, rese
   lists.settleLoaded();
 }
 
-/** Works like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
+/**
+ * Like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened while it is
+ * suspended.
+ */
 export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
   const { lists } = ks.values;
   reserve(0);
@@ -88,7 +91,7 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   const kind = from.length();
   if (kind === PLAIN_NODE) {
     pushString(ks, from, reserve);
-    // Only long elements have a node of their own.
+    // Plain nodes are used only for long elements, so an empty one is corrupt.
     if (from.sStart === from.sEnd) throw new DamagedRdbError('empty list node');
     return;
   }
@@ -96,13 +99,14 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   from.string();
   const { sBuf, sStart, sEnd } = checkedListpack(from);
   reserve(sEnd - sStart);
-  // Old servers have written empty nodes.
+  // Skip empty nodes, which old servers have written.
   if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
 }
 
 /**
- * Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a hash table stays one.
+ * Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a set with more members
+ * than set-max-listpack-entries gets the table encoding even if it would fit an intset.
  */
 export function readRdbSet(
   ks: Keyspace,
@@ -134,7 +138,7 @@ export function readRdbSet(
   else readListpack(ks, from, made);
 }
 
-/** Works like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
+/** Like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used while it is suspended. */
 export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);

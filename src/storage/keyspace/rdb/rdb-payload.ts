@@ -30,8 +30,8 @@ function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
 }
 
 /**
- * Returns a writer whose buf[0, pos) is the payload of entry `h`, valid until the next call. `packs` compresses long
- * strings.
+ * Serializes entry `h` as a DUMP payload. Returns a shared writer whose buf[0, pos) is the payload, valid until the
+ * next call. `packs` enables the compression of long strings.
  */
 export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
   const writer = writerAt(ks, h, dialect);
@@ -44,7 +44,7 @@ export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dial
   return out;
 }
 
-/** Returns true if the payload of entry `h` in this dialect lacks data of the value. */
+/** Returns true if serializing entry `h` in this dialect loses data. */
 export function isLossyIn(ks: Keyspace, h: number, dialect: Dialect): boolean {
   return writerAt(ks, h, dialect).isLossy();
 }
@@ -54,7 +54,7 @@ export function rdbTypeIn(ks: Keyspace, h: number, dialect: Dialect): number {
   return writerAt(ks, h, dialect).rdbType();
 }
 
-/** Returns true if bytes[start, end) is a payload of a valid version, with the right checksum or none. */
+/** Returns true if bytes[start, end) is a DUMP payload with a valid version and a correct or absent checksum. */
 export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
   return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
 }
@@ -81,7 +81,7 @@ export function hasNoChecksum(bytes: Buffer, end: number): boolean {
   return bytes.readInt32LE(end - 8) === 0 && bytes.readInt32LE(end - 4) === 0;
 }
 
-/** Returns true if the payload's checksum is right or absent. */
+/** Returns true if the payload's checksum is correct or absent. */
 export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
   if (hasNoChecksum(bytes, end)) return true;
   crc.reset();

@@ -1,4 +1,4 @@
-/** Reads sorted sets of all RDB forms. */
+/** Reads sorted sets of all RDB types. */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { parseFloatStrict } from '../../../resp/numbers.ts';
@@ -10,7 +10,10 @@ import type { ValueSink } from '../data-type.ts';
 import { countOf } from './rdb-list-set-reader.ts';
 import { checkedListpack } from './rdb-listpack.ts';
 
-/** Reads members with scores, which are binary or texts. */
+/**
+ * Reads a sorted set that is serialized member by member. Scores are binary doubles if `isBinary`, and decimal strings
+ * otherwise.
+ */
 export function readSortedSet(sink: ValueSink, from: RdbReader, isBinary: boolean): void {
   const count = countOf(from);
   openSortedSet(sink, sink.keepsForm ? Number.POSITIVE_INFINITY : count);
@@ -57,7 +60,7 @@ function addListed(sink: ValueSink, member: Buffer, score: number): void {
   sink.keep({ root: sets.root, encoding: sink.encoding });
 }
 
-/** Reads the small form of Redis 7. */
+/** Reads a sorted set that is serialized as a listpack, the compact encoding of Redis 7. */
 export function readSortedSetListpack(sink: ValueSink, from: RdbReader): void {
   from.heldString();
   const { sBuf, sStart, sEnd } = checkedListpack(from);
@@ -83,7 +86,7 @@ export function readSortedSetListpack(sink: ValueSink, from: RdbReader): void {
   }
 }
 
-/** Reads the small form of Redis 6 and earlier. */
+/** Reads a sorted set that is serialized as a ziplist, the compact encoding of Redis 6 and earlier. */
 export function readSortedSetZiplist(sink: ValueSink, from: RdbReader): void {
   from.heldString();
   const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, false);

@@ -23,8 +23,8 @@ const ID_BYTES = 16;
 type Reserve = (bytes: number) => void;
 
 /**
- * Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each
- * part.
+ * Reads a stream, and yields after each node and pending entry. Before reading, it calls `onCreated` with the root of
+ * the new stream, so that the caller can free the stream if reading fails.
  */
 export function* readRdbStream(
   ks: Keyspace,
@@ -48,7 +48,7 @@ class StreamRead {
   private readonly id = new StreamId();
   private readonly entries = new NodeEntries();
   private readonly words = new Int32Array(4);
-  /** Pending entries of the group that no consumer has named yet. */
+  /** The number of the current group's pending entries that are not yet assigned to a consumer. */
   private unassigned = 0;
 
   constructor(ks: Keyspace, root: number, rdbType: number, from: RdbReader, reserve: Reserve) {
@@ -70,7 +70,7 @@ class StreamRead {
     if (this.rdbType === RDB_TYPE.streamListpacks) {
       streams.setEntriesAdded(root, BigInt(streams.length(root)));
     } else {
-      // The first id is known from the entries.
+      // Ignore the stored first id, because it is derived from the entries.
       this.idNumbers();
       this.idNumbers();
       streams.setId(root, STREAM_MAX_DELETED_ID, this.id);
@@ -146,7 +146,7 @@ class StreamRead {
       this.rawId();
       if (pending.find(pending.treeOf(group), this.id) !== 0) throw new DamagedRdbError('duplicate pending entry');
       this.reserve(0);
-      // Both may exceed the range of stream-pending.ts, which limits them.
+      // The delivery time and count may exceed the ranges that stream-pending.ts stores; it clamps them.
       pending.addUnassigned(group, this.id, Math.max(from.millis(), 0), Number(from.bigLength()));
       yield;
     }

@@ -52,7 +52,7 @@ import { RDB_TYPE } from './rdb-types.ts';
 const NAME_BYTES_MASK = 0xffffff;
 const ID_BYTES = 16;
 const TWO_32 = 4294967296;
-/** How many elements of the budget a node uses. */
+/** The cost of writing one node, in elements of the step budget. */
 const ELEMENTS_PER_NODE = 32;
 const MAX_I64 = 2n ** 63n - 1n;
 
@@ -77,7 +77,9 @@ export class RdbStreamWriter {
     this.consumers = new TableWalk(blocks.another());
   }
 
-  /** Returns true if a stream has producers or nacked entries, which only the form of Redis 8.8 can hold. */
+  /**
+   * Returns true if a stream has producers or nacked entries, which only the RDB type of Redis 8.8 can fully represent.
+   */
   isRich(root: number): boolean {
     const { blocks, groups } = this;
     blocks.open(root);
@@ -173,7 +175,8 @@ export class RdbStreamWriter {
     const byTime = this.word(GROUP_BY_TIME);
     const nacked = this.word(GROUP_NACKED);
     yield* this.pending(pending, true);
-    // Older forms have no pending entry without a consumer.
+    // Older RDB types require a consumer for every pending entry, so nacked entries are assigned to a placeholder
+    // consumer.
     const keeper = nacked > 0 && this.form !== RDB_TYPE.streamListpacks5 ? this.unusedName(table) : null;
     consumers.start(table);
     out.length(consumers.count + (keeper === null ? 0 : 1));
@@ -210,7 +213,7 @@ export class RdbStreamWriter {
     return name;
   }
 
-  /** Writes the ids of nacked entries: the first `count` in the order of time. */
+  /** Writes the ids of the nacked entries, which are the first `count` entries of the tree `byTime`. */
   private *nacked(byTime: number, count: number): Generator<void> {
     const { blocks, out, tree } = this;
     out.length(count);

@@ -4,7 +4,10 @@
  * Since Redis 7.4, Redis and Valkey give different meanings to the same type numbers: 22 is one kind of hash after the
  * signature `REDIS` and another after `VALKEY`. Here VALKEY_FORM is added to Valkey's numbers.
  */
-/** The version of Redis 7.0. Files and payloads have it unless their dialect needs another (dialects.ts). */
+/**
+ * The RDB version of Redis 7.0. Files and payloads are written with it unless their dialect requires another
+ * (dialects.ts).
+ */
 export const RDB_VERSION = 10;
 /** The version of Redis 8.8, the newest one against which the readers are tested. */
 const MAX_REDIS_VERSION = 14;
@@ -13,10 +16,10 @@ export const MIN_VALKEY_VERSION = 80;
 const MAX_VALKEY_VERSION = 81;
 /** Valkey's signature has three digits for the version. */
 const MAX_POSSIBLE_VERSION = 999;
-/** From this number on the types of Redis and Valkey differ. */
+/** The first RDB type number whose meaning differs between Redis and Valkey. */
 const FIRST_OWN_TYPE = 22;
 export const VALKEY_FORM = 256;
-/** In Valkey's form of hashes, it stands for a field without an expiry time. */
+/** The expiry time that marks a field without expiry in Valkey's RDB type for hashes. */
 export const NO_VALKEY_EXPIRY = -1;
 
 /**
@@ -30,7 +33,7 @@ export const RDB_TYPE = {
   sortedSet: 3,
   hash: 4,
   sortedSet2: 5,
-  /** It is read only if a type has the module's id (DataType.moduleId). */
+  /** A module value. It can be loaded only if a registered type has its module id (DataType.moduleId). */
   moduleValue: 7,
   hashZipmap: 9,
   listZiplist: 10,
@@ -51,22 +54,22 @@ export const RDB_TYPE = {
   /** Redis 7.4 and later write these. */
   hashWithExpiries: 24,
   hashListpackWithExpiries: 25,
-  /** Redis 8.6 added this form, with the ids of idempotent producers. */
+  /** Streams since Redis 8.6, which include the ids of idempotent producers. */
   streamListpacks4: 26,
-  /** Redis 8.8 added this form, which has nacked entries as well. */
+  /** Streams since Redis 8.8, which also include nacked entries. */
   streamListpacks5: 27,
   /** The arrays of Redis 8.8. They are not read, but can be skipped. */
   array: 28,
-  /** The compact hashes of Redis 8.10 (rdb-hash-templates.ts). The reference forms occur only in files. */
+  /** The compact hashes of Redis 8.10 (rdb-hash-templates.ts). The reference types occur only in files. */
   hashTemplateListpack: 29,
   hashTemplateListpackReference: 30,
   hashTemplateArray: 31,
   hashTemplateArrayReference: 32,
-  /** Valkey 9 writes this form. */
+  /** Hashes with field expiry times, as Valkey 9 writes them. */
   hashOfValkey: VALKEY_FORM + 22,
 } as const;
 
-/** What a file has between the values. */
+/** The opcodes of everything in an RDB file that is not a value. */
 export const RDB_OPCODE = {
   /** Redis 8.10: the field names that compact hashes share. */
   hashTemplate: 242,
@@ -86,17 +89,23 @@ export const RDB_OPCODE = {
   eof: 255,
 } as const;
 
-/** The types count up from 0. Opcodes count down from 255, and those of Redis Enterprise up from here. */
+/**
+ * The lowest byte that is an opcode. Value types count up from 0, opcodes count down from 255, and the opcodes of Redis
+ * Enterprise count up from this number.
+ */
 export const FIRST_OPCODE = 100;
 
-/** Returns true if Redis, or with `isValkey` Valkey 9 and later, has or can get this RDB version. */
+/**
+ * Returns true if `version` is a past, current or possible future RDB version of Redis or, with `isValkey`, of Valkey 9
+ * and later.
+ */
 export function isValidRdbVersion(version: number, isValkey: boolean): boolean {
   return version >= 1 && version <= MAX_POSSIBLE_VERSION && isValkeyVersion(version) === isValkey;
 }
 
 /**
- * Returns true for a valid RDB version that is newer than the known ones. Such data is judged by its opcodes and types,
- * unless the setting rdb-version-check is `strict`.
+ * Returns true for a valid RDB version that is newer than the known ones. Such data is accepted if its opcodes and
+ * types are known, unless the setting rdb-version-check is `strict`.
  */
 export function isNewerRdbVersion(version: number): boolean {
   return version > (isValkeyVersion(version) ? MAX_VALKEY_VERSION : MAX_REDIS_VERSION);
@@ -116,8 +125,8 @@ export function isValkeyVersion(version: number): boolean {
 }
 
 /**
- * Returns the version for a payload of this RDB_TYPE. Servers refuse types that they lack by themselves, so only
- * Valkey's need another one.
+ * Returns the RDB version to write in a payload of this RDB_TYPE. Servers reject unknown types regardless of the
+ * version, so only Valkey's types need a different version.
  */
 export function payloadVersionFor(rdbType: number): number {
   return rdbType >= VALKEY_FORM ? MIN_VALKEY_VERSION : RDB_VERSION;

@@ -1,4 +1,4 @@
-/** Errors for RDB data that may be sound but that Skein cannot read, with advice for the operator. */
+/** Errors for RDB data that may be valid but that Skein cannot read, with advice for the operator. */
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { RDB_TYPE, VALKEY_FORM } from './rdb-types.ts';
 
@@ -12,7 +12,7 @@ export class UnknownRdbError extends DamagedRdbError {
   }
 }
 
-/** Commands are compatible where file formats are not. */
+/** An AOF of plain commands can be loaded even if the server's RDB format is too new. */
 export const ADVICE_FOR_NEWER_FILES =
   'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
   'BGREWRITEAOF), then start Skein with its append-only files. Or copy the keys from it while it runs ' +
@@ -27,16 +27,19 @@ const ADVICE_FOR_OPCODES =
 export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
 const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 
-/** Thrown for a value of a known type that has something which Skein lacks. The reader is before a part. */
+/**
+ * Thrown for a value of a known type that uses something Skein does not support. The reader is positioned at the start
+ * of a module part, so the rest of the value can be skipped.
+ */
 export class ForeignValueError extends UnknownRdbError {
-  /** The name of the type, as the command TYPE has it. */
+  /** The name of the type, as the TYPE command reports it. */
   readonly type: string;
   constructor(type: string, what: string) {
     super(what, `Delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`);
     this.type = type;
   }
 
-  /** Returns the same error with the key in its text. */
+  /** Returns a copy of this error whose message includes the key. */
   withKey(key: string): ForeignValueError {
     return new ForeignValueError(this.type, this.message + keyText(key));
   }
@@ -45,7 +48,10 @@ export class ForeignValueError extends UnknownRdbError {
 const MAX_KEY_SHOWN = 100;
 const keyText = (key: string): string => (key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`);
 
-/** Throws the error for a value whose type is not known; the reader is at its start. `key` is its key, if known. */
+/**
+ * Throws UnknownRdbError for a value of an unknown RDB type. `from` must be at the start of the value. `key` is the
+ * value's key, if known.
+ */
 export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
   const whose = keyText(key);
   if (rdbType === RDB_TYPE.moduleValue) {
@@ -59,7 +65,10 @@ export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never
   throw new UnknownRdbError(`values of form ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
 }
 
-/** Throws the error for an opcode that is not known. Nobody can tell where its data ends. */
+/**
+ * Throws UnknownRdbError for an unknown opcode. Such an opcode cannot be skipped, because the length of its data is
+ * unknown.
+ */
 export function refuseOpcode(code: number): never {
   throw new UnknownRdbError(`the opcode ${code} is not known`, ADVICE_FOR_OPCODES);
 }
@@ -68,13 +77,13 @@ const MODULE_VERSION_MASK = 1023n;
 const MODULE_NAME_BYTES = 9;
 const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
-/** Returns the id of a module type, which `moduleName` decodes. */
+/** Encodes a module type's nine-character name and its version as a 64-bit module id. `moduleName` decodes the name. */
 export function moduleId(name: string, version: number): bigint {
   const characters = [...name].reduce((id, one) => (id << 6n) | BigInt(MODULE_NAME_CHARACTERS.indexOf(one)), 0n);
   return (characters << 10n) | BigInt(version);
 }
 
-/** Returns the name of a module type: nine characters of six bits, then ten bits of version. */
+/** Decodes the type name from a module id, which consists of nine 6-bit characters followed by a 10-bit version. */
 export function moduleName(id: bigint): string {
   const character = (i: number): string => MODULE_NAME_CHARACTERS[Number((id >> BigInt(58 - 6 * i)) & 63n)];
   return Array.from({ length: MODULE_NAME_BYTES }, (_, i) => character(i)).join('');

@@ -30,11 +30,17 @@ export class RdbValueReader implements ValueSink {
   encoding = 0;
   /** Register of `readInSteps`: the private block that has a long string (Arena.allocatePrivate), or 0. */
   block = 0;
-  /** Why the value could not be read. */
+  /** The error that explains why the last value could not be read. */
   damage: DamagedRdbError | null = null;
-  /** If true, large encodings stay even if the value is small. Exact copies of Skein's own values need that. */
+  /**
+   * If true, a value that was serialized in a large encoding keeps it, even if the value is small. Exact copies of
+   * Skein's own values require this.
+   */
   keepsForm = false;
-  /** A command that reads in one piece puts its budget here. `read` passes on what this throws. */
+  /**
+   * Charges work to a budget; does nothing by default. A command that reads a value in a single step sets this to
+   * charge its own budget. `read` propagates any error that it throws.
+   */
   spend: (work: number) => void = () => {};
   readonly ks: Keyspace;
 
@@ -54,8 +60,9 @@ export class RdbValueReader implements ValueSink {
   }
 
   /**
-   * Works like `read`, but yields after about `stepBytes` bytes, and after each part that works on bytes which were
-   * read before. Other commands may run then, and the caller may drop what the registers name.
+   * Like `read`, but yields after about every `stepBytes` bytes of input, and after each step that consumes no input
+   * because it processes bytes that were read earlier. While it is suspended, other commands may run, and the caller
+   * may free the partial value with `drop`.
    */
   *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
     this.root = 0;
@@ -75,7 +82,10 @@ export class RdbValueReader implements ValueSink {
     }
   }
 
-  /** Works like `readInSteps` for a value of `type` that `steps` builds in this sink. It yields whenever they do. */
+  /**
+   * Like `readInSteps`, for a value of `type` that the iterable `steps` builds in this sink. Yields whenever `steps`
+   * yields.
+   */
   *buildInSteps(type: number, steps: Iterable<void>): Generator<void, number> {
     this.type = type;
     this.root = 0;
@@ -88,8 +98,8 @@ export class RdbValueReader implements ValueSink {
   }
 
   /**
-   * Yields between the parts of the types that large values have. `read` does without generators: they would slow down
-   * loading.
+   * Returns an iterable that reads the value incrementally if its RDB type is used for large values; other types are
+   * read immediately. `read` avoids generators because they would slow down loading.
    */
   private readParts(rdbType: number, from: RdbReader): Iterable<void> {
     if (rdbType === RDB_TYPE.string) {

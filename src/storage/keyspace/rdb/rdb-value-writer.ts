@@ -1,6 +1,7 @@
 /**
- * Writes values as RDB, for DUMP, snapshots and effects. Reads the blocks through a view, so that it can write the
- * present value or that of a snapshot; and in steps, so that a huge value does not hold the latch for long.
+ * Serializes values as RDB, for DUMP, snapshots and effects. It reads blocks through a view, so that it can write
+ * either the current value or the value in a snapshot. It works in steps, so that a huge value does not hold the latch
+ * for long.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -17,7 +18,7 @@ import { RDB_TYPE, typeCodeOf } from './rdb-types.ts';
 /** Writes one value at a time to `out`: call `entry`, `writeType` and `begin`, then `step` until it returns false. */
 export class RdbValueWriter extends ViewedEntry {
   readonly out: RdbWriter;
-  /** The forms in which values are written. */
+  /** Determines the RDB types in which values are written. */
   dialect: Dialect = OWN_DIALECT;
   /** The writers, indexed by the id of their type. They are created on first use. */
   private readonly writers: (StructureWriter | undefined)[] = [];
@@ -38,7 +39,7 @@ export class RdbValueWriter extends ViewedEntry {
     return this.type === TYPE_STRING ? RDB_TYPE.string : this.writer.rdbType(this.word, this.encoding, this.dialect);
   }
 
-  /** Returns true if the value has data that the dialect lacks, and that `begin` will leave out. */
+  /** Returns true if the value contains data that the dialect cannot represent, and that will therefore be omitted. */
   isLossy(): boolean {
     return this.type !== TYPE_STRING && this.writer.isLossy?.(this.word, this.encoding, this.dialect) === true;
   }
@@ -67,7 +68,7 @@ export class RdbValueWriter extends ViewedEntry {
 
   // ---- long strings, which a snapshot writes without copying them
 
-  /** Registers of `pinString`. */
+  /** The result of `pinString`: the string is stringBuf[stringStart, stringEnd). */
   stringBuf!: Buffer;
   stringStart = 0;
   stringEnd = 0;

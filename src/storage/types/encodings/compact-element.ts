@@ -1,11 +1,14 @@
 /**
- * The bytes of an element of a compact list, and the check of lists that come from files or clients.
+ * The element encoding of a compact list (a Redis listpack), and the validation of lists that come from files or
+ * clients.
  *
  *   first byte  0xxxxxxx  integer 0 … 127            | 10xxxxxx  string up to 63 bytes
  *               110xxxxx  integer of 13 bits (2)     | 1110xxxx  string up to 4095 bytes (2)
  *               0xf0      string (5)                 | 0xf1 … 0xf4  integer of 16, 24, 32, 64 bits (3, 4, 5, 9)
- *   then the length of all that in 1 to 5 bytes of 7 bits, the lowest bits last; all but the first byte have their top
- *   bit set
+ *
+ * The numbers in parentheses are the bytes of the encoding. Each element ends with its back length: the size of its
+ * encoding and data, in 1 to 5 bytes of 7 bits each, the lowest bits last. All of these bytes except the first have
+ * their top bit set.
  */
 import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 
@@ -85,7 +88,7 @@ export function integerOf(view: DataView, p: number): number {
   return Number.NaN;
 }
 
-/** Returns the size of the length field that follows an element of `size` bytes. */
+/** Returns the size of the back length that follows an element whose encoding and data take `size` bytes. */
 export function backBytes(size: number): number {
   if (size < 128) return 1;
   if (size < 16384) return 2;
@@ -93,7 +96,9 @@ export function backBytes(size: number): number {
   return size < 268435456 ? 4 : 5;
 }
 
-/** Returns true if `length` bytes from each start on are equal. Both ranges must lie within their buffers. */
+/**
+ * Returns true if the `length` bytes at a[aStart] equal those at b[bStart]. Both ranges must lie within their buffers.
+ */
 export function sameBytes(a: Buffer, aStart: number, b: Buffer, bStart: number, length: number): boolean {
   if (length > 64) return a.compare(b, bStart, bStart + length, aStart, aStart + length) === 0;
   for (let i = 0; i < length; i++) if (a[aStart + i] !== b[bStart + i]) return false;
@@ -165,14 +170,17 @@ export function withMinimalBackLengths(bytes: Buffer, start: number, end: number
   return isSoundCompactList(out, 0, length) ? out.subarray(0, length) : null;
 }
 
-/** Returns true if this is a short string that cannot be an integer. Most elements are. */
+/**
+ * Returns true if bytes[start, end) is a string of 1 to 63 bytes whose first byte rules out an integer. This is the
+ * most common kind of element.
+ */
 export function isShortText(bytes: Buffer, start: number, end: number): boolean {
   const length = end - start;
   const first = bytes[start];
   return length > 0 && length <= MAX_SHORT_TEXT && (first - ZERO) >>> 0 >= 10 && first !== MINUS;
 }
 
-/** Writes such a string as an element at `p`; returns the bytes of the element. */
+/** Writes a string for which `isShortText` is true as an element at `p`. Returns the size of the element in bytes. */
 export function writeShortText(view: DataView, p: number, bytes: Buffer, start: number, end: number): number {
   const length = end - start;
   view.setUint8(p++, SHORT_TEXT | length);

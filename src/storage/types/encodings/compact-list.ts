@@ -1,17 +1,17 @@
 /**
- * A list of short strings and integers in one block. Its bytes are those of a listpack of Redis, so that RDB files and
- * DUMP payloads contain it unchanged.
+ * A list of short strings and integers in one block. It uses Redis's listpack format, so that RDB files and DUMP
+ * payloads contain it unchanged.
  *
  *   block:    | lead: bytes of the owner | gap | total bytes u32 | elements u16 | element | element | … | 0xff |
  *   element:  encoding and data, then its length (1 to 5 bytes) for reading backwards                   compact-element.ts
  *
- * A list is the handle of its block. Methods that change it return the handle, which may be another one. Positions
- * (`at`) are byte offsets from `total bytes`; 0 means none.
+ * A list is identified by the handle of its block. Methods that modify a list may reallocate it, and return its current
+ * handle. Positions (`at`) are byte offsets from the `total bytes` field; 0 means none.
  *
- * Invariant 1: total bytes counts from its own word to the 0xff inclusive; the block may be longer.
- * Invariant 2: a string that is the canonical text of a 64-bit integer is stored as an integer.
- * Invariant 3: elements = 65535 means: that many or more, count them.
- * Invariant 4: only lists with `hasGap` have a gap; the last word of the lead is its length.
+ * Invariant 1: total bytes counts from its own field to the 0xff inclusive; the block may be longer.
+ * Invariant 2: a string that is the canonical decimal form of a 64-bit integer is stored as an integer.
+ * Invariant 3: elements = 65535 means that the list has at least that many elements, which must be counted.
+ * Invariant 4: only lists with `hasGap` have a gap; the last word of the lead stores its length.
  */
 
 import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../../native-free-shm/bytes.ts';
@@ -44,16 +44,16 @@ const INT_16 = 0xf1;
 const INT_24 = 0xf2;
 const INT_32 = 0xf3;
 const INT_64 = 0xf4;
-/** The longest text of a 64-bit integer. */
+/** The maximum length of a 64-bit integer in decimal. */
 const MAX_INTEGER_TEXT = 20;
-/** Texts of the last integers that were read. */
+/** The number of recently read integers whose decimal strings stay valid in the scratch buffer. */
 const TEXT_SLOTS = 8;
 const TEXT_SLOT_BYTES = 24;
 
 /** The compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
 export class CompactList {
   readonly arena: Arena;
-  /** Bytes before the list in its block. */
+  /** The size in bytes of the prefix that precedes the list in its block and belongs to the list's owner. */
   readonly lead: number;
   protected readonly hasGap: boolean;
 
@@ -73,7 +73,10 @@ export class CompactList {
   private encoding = 0;
   private dataBytes = 0;
   private integer = Number.NaN;
-  /** The signed halves of an integer of 64 bits. Timestamps are such integers, and a bigint would be allocated. */
+  /**
+   * The signed 32-bit halves of a 64-bit integer. Timestamps need this encoding, and a bigint would cause an
+   * allocation.
+   */
   private high = 0;
   private low = 0;
 
@@ -100,7 +103,7 @@ export class CompactList {
     return h;
   }
 
-  /** Creates a list from the bytes of one, which must be valid (`isSoundCompactList`). */
+  /** Creates a list by copying the listpack bytes[start, end), which must be valid (`isValidCompactList`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(this.lead + end - start);
     bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], this.firstBase(h), start, end);
@@ -113,14 +116,14 @@ export class CompactList {
     return this.hasGap ? base + this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] : base;
   }
 
-  /** Removes the gap of a new block, and returns its `base`. */
+  /** Initializes the gap of a new block to 0, and returns its `base`. */
   private firstBase(h: number): number {
     const base = ((h & OFFSET_MASK) << 4) + this.lead;
     if (this.hasGap) this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] = 0;
     return base;
   }
 
-  /** Returns the bytes of the block from `base` on. */
+  /** Returns the number of bytes from `base` to the end of the block. */
   protected capacityFrom(h: number, base: number): number {
     return this.arena.blockBytes(h) - (base - ((h & OFFSET_MASK) << 4));
   }
@@ -208,7 +211,10 @@ export class CompactList {
     this.readBig(view.getBigInt64(p + 1, true));
   }
 
-  /** Returns the value of the element at `at` without printing it, or NaN for a string. See `value`. */
+  /**
+   * Returns the integer at `at` without formatting it as a string, or NaN if the element is a string. It is rounded
+   * beyond ±2^53.
+   */
   integerAt(h: number, at: number): number {
     return integerOf(this.arena.view[h >>> SEGMENT_SHIFT], this.base(h) + at);
   }
@@ -255,7 +261,10 @@ export class CompactList {
     return sameBytes(this.vBuf, this.vStart, bytes, start, length);
   }
 
-  /** Returns the first offset from `at` on with bytes[start, end), or 0. Skips `skip` elements after each one. */
+  /**
+   * Returns the offset of the first element at or after `at` that equals bytes[start, end), or 0. Skips `skip` elements
+   * after each comparison.
+   */
   find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
@@ -263,7 +272,7 @@ export class CompactList {
     this.measure(bytes, start, end);
     const encoding = this.encoding;
     const length = end - start;
-    // Equal elements have equal first bytes, and most others do not.
+    // Compare the first encoded byte first: it is the same for equal elements, and differs for most others.
     const firstByte = this.firstByte();
     let p = base + at;
     for (;;) {
@@ -274,7 +283,10 @@ export class CompactList {
     }
   }
 
-  /** Searches all pairs like `find`, but tries offset `near` first, since fields are often set in their order. */
+  /**
+   * Searches the first element of every pair, like `find` with a `skip` of 1. Tries offset `near` first, because hash
+   * fields are often set in their stored order.
+   */
   findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
@@ -336,7 +348,10 @@ export class CompactList {
     return this.measure(bytes, start, end);
   }
 
-  /** Inserts bytes[start, end), not of this list, before offset `at`, or at the end for 0. Returns the list. */
+  /**
+   * Inserts bytes[start, end) before offset `at`, or at the end if `at` is 0. The bytes must not be in this list.
+   * Returns the list.
+   */
   insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
     if (this.insertShort(h, at, bytes, start, end)) return h;
     const size = this.measure(bytes, start, end);
@@ -411,7 +426,10 @@ export class CompactList {
     return h;
   }
 
-  /** Removes up to `count` elements from `at` on, and returns the list. The next one is at `at`, unless `atEnd`. */
+  /**
+   * Removes up to `count` elements starting at `at`, and returns the list. The following element is then at `at`,
+   * unless `atEnd` is true.
+   */
   remove(h: number, at: number, count = 1): number {
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
     const base = this.base(h);
@@ -476,12 +494,12 @@ export class CompactList {
     view.setUint32(base, total - size, true);
   }
 
-  /** Moves a list to a shorter block if this one is much too long. */
+  /** Reallocates a list to a smaller block if it uses less than about half of its block. Returns the list. */
   protected shrunk(h: number): number {
     return (this.lead + this.bytes(h)) * 2 + 64 > this.arena.blockBytes(h) ? h : this.cut(h);
   }
 
-  /** Moves a list to a block of its length, if there is memory for it. Returns the list. */
+  /** Reallocates a list to a block that just fits it, if memory is available. Returns the list. */
   cut(h: number): number {
     const arena = this.arena;
     const bytes = this.lead + this.bytes(h);
@@ -640,8 +658,8 @@ export class CompactList {
   }
 
   /**
-   * Moves the elements from offset `at` on to a new list, whose handle is in `writeOffset` then and whose lead is
-   * undefined. Returns the old list. `at` must be neither 0 nor the first offset.
+   * Moves the elements from offset `at` onwards to a new list, whose lead is undefined, and stores the new list's
+   * handle in `writeOffset`. Returns the handle of the shortened list. `at` must be neither 0 nor the first offset.
    */
   split(h: number, at: number): number {
     const arena = this.arena;
@@ -665,7 +683,10 @@ export class CompactList {
     return head;
   }
 
-  /** Appends all elements of `other` to `h`, without changing `other`. Returns `h`. */
+  /**
+   * Appends all elements of `other` to `h`, without changing `other`. Returns the handle of the combined list, which
+   * may have been reallocated.
+   */
   concatenate(h: number, other: number): number {
     const arena = this.arena;
     const body = this.bytes(other) - EMPTY_COMPACT_BYTES;

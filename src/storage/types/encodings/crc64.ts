@@ -1,6 +1,6 @@
 /**
- * CRC-64/Jones (reflected, initial value 0): the checksum at the end of RDB files and DUMP payloads. In two halves of
- * 32 bits, eight bytes at a time with eight tables.
+ * CRC-64/Jones (reflected, initial value 0): the checksum at the end of RDB files and DUMP payloads. It is computed in
+ * two 32-bit halves with the slicing-by-8 algorithm.
  */
 import { LastView } from '../../../../native-free-shm/bytes.ts';
 
@@ -13,7 +13,10 @@ const POLYNOMIAL_HIGH = Number(BigInt.asIntN(32, POLYNOMIAL >> 32n));
 const LOW = new Int32Array(SLICES * 256);
 const HIGH = new Int32Array(SLICES * 256);
 
-/** POWER_LOW[k], POWER_HIGH[k]: 2^k zero bytes multiply a checksum by this polynomial. */
+/**
+ * The number of entries in POWER_LOW and POWER_HIGH. Entry k is the polynomial by which appending 2^k zero bytes
+ * multiplies a checksum.
+ */
 const POWERS = 50;
 const POWER_LOW = new Int32Array(POWERS);
 const POWER_HIGH = new Int32Array(POWERS);
@@ -60,8 +63,8 @@ export class Crc64 {
   }
 
   /**
-   * Adds this many zero bytes, in logarithmic time. With this, checksums of parts can be combined: each part is
-   * followed by zeros instead of the later parts, and the checksum of the whole is the exclusive or.
+   * Appends `zeros` zero bytes, in logarithmic time. This allows the checksums of chunks to be combined: extend each
+   * chunk's checksum with zeros in place of the later chunks, and XOR the results.
    */
   skip(zeros: number): void {
     if (!hasTables) fillTables();
@@ -70,7 +73,10 @@ export class Crc64 {
     }
   }
 
-  /** Multiplies by a polynomial, whose highest bit is x^0. */
+  /**
+   * Multiplies the checksum by a polynomial modulo the CRC polynomial. Bit order is reflected: the highest bit is the
+   * coefficient of x^0.
+   */
   multiply(low: number, high: number): void {
     let productLow = 0;
     let productHigh = 0;
@@ -100,7 +106,10 @@ export class Crc64 {
   }
 }
 
-/** This takes a few milliseconds, which a server without files need not spend at its start. */
+/**
+ * Builds the lookup tables. It is called lazily, because it takes a few milliseconds that a server without files need
+ * not spend at startup.
+ */
 function fillTables(): void {
   hasTables = true;
   for (let byte = 0; byte < 256; byte++) {

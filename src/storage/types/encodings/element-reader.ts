@@ -119,15 +119,15 @@ export class ElementReader {
     this.p = this.vEnd + backBytes(this.vEnd - this.p);
   }
 
-  /** Returns the text of the last integer. */
+  /** Returns the last integer that was read, as a decimal string. */
   integerText(): string {
     if (Number.isSafeInteger(this.integer)) return String(this.integer);
     return BigInt.asIntN(64, (BigInt(this.high) << 32n) + BigInt(this.low)).toString();
   }
 
   /**
-   * Returns true if the last element equals bytes[start, end). `integer` is `parseInteger` of these bytes, which lets a
-   * search compare integer elements without printing them.
+   * Returns true if the last element equals bytes[start, end). `integer` must be `parseInteger` of these bytes, so that
+   * a search can compare integer elements without formatting them.
    */
   equals(bytes: Buffer, start: number, end: number, integer: number): boolean {
     const length = end - start;
@@ -145,7 +145,7 @@ export class ElementReader {
     this.p = p;
   }
 
-  /** Goes back by `elements`. */
+  /** Moves the position back by `elements` elements. */
   back(elements: number): void {
     const { u8 } = this;
     let p = this.p;

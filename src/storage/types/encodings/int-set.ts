@@ -1,10 +1,11 @@
 /**
- * A sorted set of 64-bit integers in one block. Its bytes are those of an intset of Redis, so that RDB files and DUMP
+ * A sorted array of distinct 64-bit integers in one block. It uses Redis's intset format, so that RDB files and DUMP
  * payloads contain it unchanged.
  *
  *   block:  | bytes per integer u32: 2, 4 or 8 | integers u32 | integer | integer | …      little endian, the block may be longer
  *
- * A set is the handle of its block. Methods that change it return the handle, which may be another one.
+ * A set is identified by the handle of its block. Methods that modify a set may reallocate it, and return its current
+ * handle.
  *
  * Invariant 1: the integers are in ascending order, without duplicates.
  * Invariant 2: all integers are as wide as the widest one ever added; they never become narrower.
@@ -17,9 +18,9 @@ import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts
 
 const HEADER_BYTES = 8;
 const TWO_32 = 4294967296;
-/** The longest text of a 64-bit integer. */
+/** The maximum length of a 64-bit integer in decimal. */
 const MAX_INTEGER_TEXT = 20;
-/** Texts of the last integers that were read. */
+/** The number of recently read integers whose decimal strings stay valid in the scratch buffer. */
 const TEXT_SLOTS = 8;
 const TEXT_SLOT_BYTES = 24;
 /** The limit of Redis: sizes must fit into 32 bits. */
@@ -42,7 +43,10 @@ function searchNarrow(view: DataView, first: number, count: number, width: numbe
   return low;
 }
 
-/** Works on any set of one arena. Set the probe, call `find`, and then `add` or `remove`. */
+/**
+ * Operates on any intset of one arena. First set the probe (the integer to look up), then call `find`, and then `add`
+ * or `remove`.
+ */
 export class IntSet {
   readonly arena: Arena;
 
@@ -78,7 +82,7 @@ export class IntSet {
     return h;
   }
 
-  /** Creates a set from the bytes of one, which must be valid (`isSoundIntSet`). */
+  /** Creates a set by copying the intset bytes[start, end), which must be valid (`isValidIntSet`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(end - start);
     bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], (h & OFFSET_MASK) << 4, start, end);
@@ -257,7 +261,7 @@ export class IntSet {
     return this.shrunk(h);
   }
 
-  /** Moves a set to a shorter block if this one is much too long. */
+  /** Reallocates a set to a smaller block if it uses less than about half of its block. Returns the set. */
   private shrunk(h: number): number {
     const arena = this.arena;
     const bytes = this.bytes(h);
@@ -270,7 +274,7 @@ export class IntSet {
 
   // ---- reading
 
-  /** Loads the halves of integer `index`. */
+  /** Loads the integer at `index` into `high` and `low`. */
   load(h: number, index: number): void {
     const width = this.width(h);
     const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
@@ -300,7 +304,9 @@ export class IntSet {
     return BigInt(this.high) * BigInt(TWO_32) + BigInt(this.low);
   }
 
-  /** Returns the length of the longest text of an integer in the set: that of the first or the last one. */
+  /**
+   * Returns the maximum decimal length of the set's integers. Only the first and the last integer need to be checked.
+   */
   longestText(h: number): number {
     this.read(h, 0);
     const first = this.tEnd - this.tStart;

@@ -16,13 +16,14 @@ const SAMPLE_INTERVAL_BYTES = 16 * 1024;
 const sampleOutput = Buffer.alloc(SAMPLE_BYTES);
 
 /**
- * Positions count through all inputs, so those of earlier ones are recognized: clearing the table costs more than a
+ * The hash table of the compressor: the last position of each 3-byte sequence. Positions keep increasing across calls,
+ * so that entries from earlier inputs are recognized as stale. Clearing the table would cost more than compressing a
  * short string.
  */
 const lastSeen = new Int32Array(1 << HASH_BITS);
 let nextPosition = 1;
 
-/** Returns the position of the first of `bytes` new bytes. */
+/** Reserves a range of `bytes` positions in the numbering of `lastSeen`, and returns the first. */
 function takePositions(bytes: number): number {
   if (nextPosition + bytes > MAX_POSITION) {
     lastSeen.fill(0);
@@ -33,8 +34,8 @@ function takePositions(bytes: number): number {
 }
 
 /**
- * Returns false for a long string of which no sample shrinks. Compressed, encrypted and base64 values are the slowest
- * input for `lzfCompress` and gain nothing, so they would dominate the time of a snapshot.
+ * Returns false for a long string if none of its samples can be compressed. Compressed, encrypted and base64 values are
+ * the slowest input for `lzfCompress` and gain nothing, so they would dominate the time of a snapshot.
  */
 export function isWorthCompressing(from: Buffer, start: number, end: number): boolean {
   if (end - start < SAMPLE_INTERVAL_BYTES) return true;
@@ -60,7 +61,8 @@ export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer
       if (seen >= start && i - seen <= MAX_DISTANCE) match = matchLength(from, seen, i, end);
       if (match >= 3) {
         if (out + 4 >= limit) return 0;
-        // Write the length of the literals before the match. Without any, reuse the byte that was reserved for it.
+        // Write the length of the literal run that precedes the match. If the run is empty, reuse the byte that was
+        // reserved for its length.
         if (literals > 0) to[out - literals - 1] = literals - 1;
         else out--;
         const distance = i - seen - 1;
@@ -98,12 +100,15 @@ function matchLength(from: Buffer, a: number, b: number, end: number): number {
   return n;
 }
 
-/** Expands from[start, end) into `to`. Returns false if the data is damaged or does not have `length` bytes. */
+/**
+ * Decompresses from[start, end) into `to`. Returns false if the data is corrupt or does not decompress to exactly
+ * `length` bytes.
+ */
 export function lzfExpand(from: Buffer, start: number, end: number, to: Buffer, length: number): boolean {
   return new LzfExpansion(from, start, end, to, length).runUntil(end);
 }
 
-/** Expands like `lzfExpand`, but in parts. */
+/** An incremental version of `lzfExpand`, which decompresses in chunks. */
 export class LzfExpansion {
   /** The read position in `from`. */
   pos: number;

@@ -11,10 +11,12 @@ const INTEGER_TEXT_BYTES = 24;
 const NO_BYTES = Buffer.alloc(0);
 /** The longest string, in bytes. */
 const MAX_STRING_BYTES = 2 ** 31 - 1;
-/** The special form of a string that is compressed with LZF. */
+/** The number of the special string encoding for LZF compression. */
 const PACKED = 3;
 const PART_BYTES = 64 * 1024;
-/** The part size for compressed input. It is smaller because LZF expands up to 88 times. */
+/**
+ * The chunk size for compressed input. It is smaller than PART_BYTES because LZF data expands by a factor of up to 88.
+ */
 const PACKED_PART_BYTES = 8 * 1024;
 
 /** Thrown if the bytes of an RDB file or DUMP payload are invalid or end too early. */
@@ -56,7 +58,7 @@ export class RdbReader {
   /** The templates that the file has defined so far, by id. */
   hashTemplates: Map<number, HashTemplate> | null = null;
 
-  // Each RESTORE has a reader of its own, so the buffers are allocated at their first use.
+  // Every RESTORE creates a reader, so these buffers are allocated lazily.
   private number: Buffer = NO_BYTES;
   private expanded: Buffer = NO_BYTES;
   private held: Buffer = NO_BYTES;
@@ -82,8 +84,8 @@ export class RdbReader {
   }
 
   /**
-   * Reads a length, or, if `isSpecial` is set then, the number of a special string encoding. Beyond 2^53 a length is
-   * rounded.
+   * Reads a length, which is rounded beyond 2^53. If it sets `isSpecial`, the result is instead the number of a special
+   * string encoding.
    */
   lengthOrForm(): number {
     const first = this.byte();
@@ -123,11 +125,12 @@ export class RdbReader {
     return this.unsigned64();
   }
 
-  /** Works like `bigLength`, but stays before the number. */
+  /** Like `bigLength`, but does not advance the read position. */
   peekBigLength(): bigint {
     this.need(1);
     const first = this.buf[this.pos];
-    // All bytes must be there first, because a reader of files may move them when it fetches more.
+    // Fetch all bytes of the number before saving `pos`, because a file reader may move the buffered bytes when it
+    // refills.
     this.need(first === 0x81 ? 9 : first === 0x80 ? 5 : first >> 6 === 1 ? 2 : 1);
     const { pos } = this;
     const number = this.bigLength();
@@ -192,8 +195,8 @@ export class RdbReader {
   }
 
   /**
-   * Reads a string like `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield
-   * after each part.
+   * Reads a string like `string`. A long string is read in chunks into the buffer that `bufferFor` returns for its
+   * length, with a yield after each chunk.
    */
   *stringInParts(bufferFor: (bytes: number) => Buffer): Generator<void> {
     const form = this.lengthOrForm();

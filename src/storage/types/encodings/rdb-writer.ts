@@ -1,6 +1,6 @@
 /**
- * Writes lengths, strings and numbers in the format of RDB files into a growing buffer. Values are made of them in
- * rdb-value-writer.ts.
+ * Writes lengths, strings and numbers in RDB format into a growing buffer. rdb-value-writer.ts builds whole values from
+ * these primitives.
  *
  *   length   00LLLLLL | 01LLLLLL LLLLLLLL | 0x80 and 4 bytes, big-endian | 0x81 and 8 bytes, big-endian
  *   string   length and bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 (little-endian) | 0xc3 compressed length, length, LZF bytes
@@ -37,7 +37,7 @@ export class RdbWriter {
     this.allocate = allocate;
   }
 
-  /** Starts again with an empty buffer. */
+  /** Discards the output, and releases buffers that have grown beyond KEPT_BYTES. */
   clear(): void {
     this.pos = 0;
     if (this.buf.length > KEPT_BYTES) this.buf = Buffer.allocUnsafeSlow(FIRST_BYTES);
@@ -100,7 +100,10 @@ export class RdbWriter {
     this.pos += 9;
   }
 
-  /** Writes a string. 32-bit integers and long strings get their shorter encodings. */
+  /**
+   * Writes a string. A 32-bit integer is written in the integer encoding, and a long string is compressed with LZF if
+   * `packs` is set and that makes it shorter.
+   */
   string(bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     if (length > 0 && length <= MAX_INT32_TEXT) {

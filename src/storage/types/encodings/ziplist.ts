@@ -24,7 +24,10 @@ export class ZipWalk {
   private readonly end: number;
   private readonly isMap: boolean;
   private isValue = false;
-  /** The number of ziplist elements so far, and the length of the last one, which the next one must repeat. */
+  /**
+   * The number of ziplist elements read so far, and the length of the last one, which must match the next element's
+   * prevlen field.
+   */
   private taken = 0;
   private lastBytes = 0;
   private readonly start: number;

@@ -9,9 +9,9 @@
  */
 export const MAX_LONGITUDE = 180;
 export const MAX_LATITUDE = 85.05112878;
-/** Scores nearer to 0 are decoded with numbers, others with bigints. */
+/** Scores with a smaller absolute value are decoded with Number arithmetic, others with bigints. */
 const MAX_FAST_SCORE = 2 ** 57;
-/** Step of scores. */
+/** The precision (step) of scores: the number of bits per coordinate. */
 export const SCORE_STEP = 26;
 
 const EARTH_RADIUS_METERS = 6372797.560856;
@@ -19,10 +19,10 @@ const DEGREE = Math.PI / 180;
 const HALF_BITS = 2 ** 26;
 const TEXT_LATITUDE = 90;
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
-/** Characters of a geohash text. */
+/** The length of a geohash string. */
 const TEXT_CHARACTERS = 11;
 
-/** Moves 16 bits to the even bits of 32. */
+/** Spreads the low 16 bits of `n` over the even bit positions of a 32-bit word. */
 function spread(n: number): number {
   let bits = n & 0xffff;
   bits = (bits | (bits << 8)) & 0x00ff00ff;
@@ -62,7 +62,7 @@ export function scoreOf(longitude: number, latitude: number): number {
   return interleave(cellIndex(latitude, MAX_LATITUDE, SCORE_STEP), cellIndex(longitude, MAX_LONGITUDE, SCORE_STEP));
 }
 
-/** The position of a score: the middle of its cell. */
+/** The position that a score decodes to: the centre of its cell, in degrees. */
 export class GeoPoint {
   longitude = 0;
   latitude = 0;
@@ -79,8 +79,8 @@ export class GeoPoint {
   }
 
   /**
-   * Decodes a score that was not made from a position. Like Redis on x86 it converts the score to 64 bits; one that
-   * does not fit becomes 0 or the lowest number.
+   * Decodes a score that is too large to be an encoded position. Like Redis on x86, it converts the score to a 64-bit
+   * integer; a score that does not fit becomes 0 or the minimum int64.
    */
   private decodeFar(score: number): void {
     let bits = 0n;
@@ -107,7 +107,7 @@ export function isValidPoint(longitude: number, latitude: number): boolean {
   return Math.abs(longitude) <= MAX_LONGITUDE && Math.abs(latitude) <= MAX_LATITUDE;
 }
 
-/** Returns the great-circle distance in meters. */
+/** Returns the great-circle distance in meters (haversine formula). Coordinates are in degrees. */
 export function distanceMeters(longitude1: number, latitude1: number, longitude2: number, latitude2: number): number {
   const v = Math.sin((longitude2 * DEGREE - longitude1 * DEGREE) / 2);
   if (v === 0) return latitudeDistanceMeters(latitude1, latitude2);

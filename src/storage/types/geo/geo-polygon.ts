@@ -1,5 +1,6 @@
 /**
- * A polygon on the map of longitudes and latitudes: its edges are straight lines there, and none crosses the date line.
+ * A polygon in the longitude-latitude plane: its edges are straight lines in that plane, and none crosses the date
+ * line.
  */
 
 const RADIANS = Math.PI / 180;
@@ -23,7 +24,7 @@ export class GeoPolygon {
     }
   }
 
-  /** Returns the middle of the vertices on the globe, from which distances are measured. */
+  /** Returns the spherical centroid of the vertices, from which distances are measured. */
   middle(): [longitude: number, latitude: number] {
     let [x, y, z] = [0, 0, 0];
     for (let i = 0; i < this.vertices.length; i += 2) {
@@ -36,7 +37,10 @@ export class GeoPolygon {
     return [Math.atan2(y, x) / RADIANS, Math.atan2(z, Math.hypot(x, y)) / RADIANS];
   }
 
-  /** Returns true if the point is inside: a line from it to the east crosses an odd number of edges. */
+  /**
+   * Returns true if the point is inside the polygon, by ray casting: a ray from the point to the east crosses an odd
+   * number of edges.
+   */
   contains(longitude: number, latitude: number): boolean {
     const { vertices } = this;
     let isInside = false;

@@ -1,7 +1,7 @@
 /**
- * Searches a geo set: a cell of the grid and its eight neighbours cover a circle, box or polygon, and each cell is a
- * range of scores. Their order is that of Redis, as it decides about the order of results: centre, north, south, east,
- * west, north-east, north-west, south-east, south-west.
+ * Searches a geo set: a grid cell and its eight neighbours cover a circle, box or polygon, and each cell is a range of
+ * scores. The cells are visited in the same order as in Redis, because that determines the order of the results:
+ * centre, north, south, east, west, north-east, north-west, south-east, south-west.
  */
 
 import { ScoreRange } from '../sorted-sets/score-range.ts';
@@ -22,13 +22,13 @@ import type { GeoPolygon } from './geo-polygon.ts';
 
 /** Half of the equator, in meters. */
 const MERCATOR_MAX_METERS = 20037726.37;
-/** Beyond these latitudes cells are one and two steps larger. */
+/** Beyond these latitudes, the search uses cells that are one and two steps coarser. */
 const HIGH_LATITUDE = 66;
 const HIGHEST_LATITUDE = 80;
-/** A factor that exceeds the rounding errors of a distance by far. */
+/** A safety factor that is much larger than the rounding error of a distance. */
 const ROUNDING_MARGIN = 1.000001;
 
-/** Offsets from the centre, in order. */
+/** The offsets of the nine cells from the centre cell, in search order. */
 const NEIGHBOURS: readonly (readonly [east: number, north: number])[] = [
   [0, 0],
   [0, 1],
@@ -96,7 +96,8 @@ export class GeoShape {
   private coverPolygon({ west, south, east, north }: GeoPolygon): void {
     const { longitude, latitude } = this;
     const bounds = [west, south, east, north] as const;
-    // The middle of a polygon around half of the globe can be on its other side.
+    // The centroid of a polygon that spans about half of the globe can lie outside its bounding box; search everything
+    // then.
     if (longitude < west || longitude >= east || latitude < south || latitude >= north) return this.coverAll();
     const reach = Math.max(
       distanceMeters(longitude, latitude, west, south),

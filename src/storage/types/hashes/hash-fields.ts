@@ -40,7 +40,8 @@ export const MAX_FIELD_BYTES = 0xfffffe;
 export const NO_FIELD_EXPIRY = -1;
 
 /**
- * Works on any large hash of one arena, named by the roots of its table and heap. The registers point into the arena.
+ * Operates on any large hash of one arena; a hash is identified by the roots of its table and heap. The registers point
+ * into the arena.
  */
 export class HashFields {
   readonly table: HashTable;
@@ -141,8 +142,8 @@ export class HashFields {
   }
 
   /**
-   * Changes the value of a field, and removes its expiry time unless `keeps`. `heap` is 0 if no field has one. Returns
-   * the entry.
+   * Changes the value of a field, and removes its expiry time unless `keepsExpiry` is set. `heap` is 0 if no field of
+   * the hash has an expiry time. Returns the entry, which may have been reallocated.
    */
   setValue(
     table: number,
@@ -215,7 +216,7 @@ export class HashFields {
     return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
-  /** Moves an entry to a block whose header has or lacks the words for an expiry time. Does not change the heap. */
+  /** Reallocates an entry to add or remove the header words for an expiry time. Does not update the heap. */
   private reshape(table: number, entry: number, expiry: number): number {
     const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const hash = i32[(entry & OFFSET_MASK) << 2];
@@ -334,7 +335,8 @@ export class HashFields {
    * means a new table.
    */
   growthBytes(table: number, fields: number, bytes: number): number {
-    // Blocks come in steps of 16 up to 512 bytes, then of an eighth, then of pages. A large value has two blocks.
+    // Block sizes are rounded up to multiples of 16 up to 512 bytes, then in steps of an eighth, then to whole pages. A
+    // large value takes two blocks.
     const blocks = fields * (TIMED_FIELD_AT + 40) + bytes * 1.25 + Math.min(fields, bytes / MAX_EMBEDDED_BYTES) * 4096;
     return Math.ceil(blocks) + this.table.growthBytes(table, fields);
   }

@@ -40,7 +40,7 @@ const MAX_LIST_BYTES = 2 ** 30;
 const LIST_PAIR_BYTES = 20;
 const LIST_OWN_BYTES = 7;
 
-/** Size of the filter for fields of a new hash. */
+/** The number of slots in the filter that lets `set` skip the search for fields of a newly created hash. */
 const FILTER_SLOTS = 256;
 
 /**
@@ -53,7 +53,7 @@ export class Hashes implements ValueKind {
   /** The open hash. */
   root = 0;
   encoding = LIST;
-  /** The time in unix ms that decides which fields are lapsed. */
+  /** The current time in unix ms. A field whose expiry time is not later is lapsed: expired, but not yet removed. */
   nowMs = 0;
   /** The name of a field, set by `loadField`. */
   fBuf: Buffer;
@@ -71,7 +71,9 @@ export class Hashes implements ValueKind {
 
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
-  /** The cursor: entries of its bucket, and the table's cursor after that. */
+  /**
+   * The state of the cursor over a table: the entries of the current bucket, and the scan cursor of the next bucket.
+   */
   private readonly bucket: number[] = [];
   private bucketAt = 0;
   private scanCursor = 0;
@@ -79,8 +81,8 @@ export class Hashes implements ValueKind {
   /** The offset in a list after the last pair that was set, or 0 if unknown. `set` searches there first. */
   private nextPair = 0;
   /**
-   * True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value
-   * `freshVersion`.
+   * True if the open hash came from `create` rather than `open`. In that case the `filter` slot of each of its fields
+   * contains `freshVersion`.
    */
   private isFresh = false;
   private freshVersion = 0;
@@ -101,7 +103,7 @@ export class Hashes implements ValueKind {
     return encoding === LIST ? 'listpack' : 'hashtable';
   }
 
-  /** Returns the number of fields, lapsed ones included. */
+  /** Returns the number of fields, including expired fields that are not yet removed. */
   count(root: number, encoding: number): number {
     if (encoding === LIST) return this.list.count(root) >> 1;
     return this.fields.table.count(this.tableOf(root, encoding));
@@ -113,7 +115,7 @@ export class Hashes implements ValueKind {
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
     if (encoding !== LIST) {
-      // A bucket has about nine entries.
+      // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
       const { table, heap, releaseEntry } = this.fields;
       if (table.releaseStep(this.tableOf(root, encoding), Math.ceil(budget / 8), releaseEntry)) return true;
       if (encoding === TABLE) return false;
@@ -230,12 +232,15 @@ export class Hashes implements ValueKind {
     return asTable + (listBytes + bytes + fields * LIST_PAIR_BYTES) * 2 + ROOT_BYTES;
   }
 
-  /** Returns the maximum bytes that moving entries may copy. LARGE values are not copied. */
+  /**
+   * Returns an upper bound on the value bytes that reallocating the entries of `fields` fields copies. LARGE values are
+   * not copied.
+   */
   embeddedBytes(fields: number): number {
     return this.encoding === LIST ? 0 : fields * MAX_EMBEDDED_BYTES;
   }
 
-  /** Returns the bytes that moving the entry of this field copies. */
+  /** Returns the number of bytes that reallocating this field's entry would copy, or 0 if it has no entry. */
   entryBytes(buf: Buffer, start: number, end: number): number {
     const entry = this.encoding === LIST ? 0 : this.locate(buf, start, end);
     return entry === 0 ? 0 : this.arena.blockBytes(entry);
@@ -246,12 +251,12 @@ export class Hashes implements ValueKind {
     return this.fields.growthBytes(0, fields, bytes) + (bytes + fields * LIST_PAIR_BYTES) * 2;
   }
 
-  /** Counts the fields of the open hash, lapsed ones included. */
+  /** Counts the fields of the open hash, including expired fields that are not yet removed. */
   allFields(): number {
     return this.count(this.root, this.encoding);
   }
 
-  /** Counts the fields of the open hash that are not lapsed. */
+  /** Counts the fields of the open hash that have not expired. */
   liveFields(): number {
     const all = this.count(this.root, this.encoding);
     return this.encoding === TIMED ? all - this.lapsedFrom(this.word(this.root, WORD_HEAP), 0) : all;
@@ -261,7 +266,10 @@ export class Hashes implements ValueKind {
     return this.encoding === TIMED && this.firstExpiry() <= this.nowMs;
   }
 
-  /** Counts the lapsed fields in the heap at and below a position; visits only them. */
+  /**
+   * Counts the expired fields in the heap's subtree at `position`. The search stops at the first unexpired field of
+   * each branch.
+   */
   private lapsedFrom(heapRoot: number, position: number): number {
     const { heap } = this.fields;
     if (position >= heap.count(heapRoot) || heap.expiryAtPosition(heapRoot, position) > this.nowMs) return 0;
@@ -272,7 +280,7 @@ export class Hashes implements ValueKind {
 
   // ---- fields
 
-  /** Returns the `location` of a field, even if it is lapsed, or 0. */
+  /** Returns the `location` of a field, even if it has expired, or 0. */
   locate(buf: Buffer, start: number, end: number): number {
     if (this.encoding !== LIST) {
       return this.fields.find(this.tableOf(this.root, this.encoding), buf, start, end);
@@ -281,7 +289,7 @@ export class Hashes implements ValueKind {
     return list.find(root, list.first(root), buf, start, end, 1);
   }
 
-  /** Returns the `location` of a field that is not lapsed, or 0. */
+  /** Returns the `location` of a field that has not expired, or 0. */
   find(buf: Buffer, start: number, end: number): number {
     const location = this.locate(buf, start, end);
     return location !== 0 && this.encoding === TIMED && this.isLapsed(location) ? 0 : location;
@@ -343,8 +351,9 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Sets a field, and returns true if it was absent or lapsed. Removes its expiry time, unless `keeps` is true and it
-   * is not lapsed. `given` is a private block that already has the value, or 0. The bytes must not be in the arena.
+   * Sets a field, and returns true if it was missing or expired. Removes the field's expiry time, unless `keepsExpiry`
+   * is true and the field has not expired. `given` is a private block that already contains the value, or 0. The bytes
+   * must not be in the arena.
    */
   set(
     fBuf: Buffer,
@@ -386,7 +395,10 @@ export class Hashes implements ValueKind {
     return true;
   }
 
-  /** Returns true if the hash is new and no field in it has the filter slot of this one. Marks the slot as taken. */
+  /**
+   * Returns true if the field is certainly absent: the hash is newly created, and no earlier field maps to the same
+   * filter slot. Marks that slot as taken.
+   */
   private surelyAbsent(buf: Buffer, start: number, end: number): boolean {
     if (!this.isFresh || end === start) return false;
     const slot = (end - start + buf[start] * 5 + buf[end - 1] * 31) & (FILTER_SLOTS - 1);
@@ -465,8 +477,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Changes the open hash, in which no field has an expiry time now, to the plain table encoding. The root must not be
-   * in a heap.
+   * Converts the open hash, which must have no field expiry times left, to the plain table encoding. The root must not
+   * be in the database's expiry heap.
    */
   makeUntimed(): void {
     const { root } = this;
@@ -498,7 +510,7 @@ export class Hashes implements ValueKind {
     return this.fields.heap.firstExpiry(this.word(this.root, WORD_HEAP));
   }
 
-  /** Fills `out` with the entries of up to `max` lapsed fields, in any order. */
+  /** Fills `out` with the entries of up to `max` expired fields, in any order. */
   collectLapsed(max: number, out: number[]): void {
     out.length = 0;
     if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, max, out);
@@ -514,7 +526,7 @@ export class Hashes implements ValueKind {
     }
   }
 
-  // ---- cursor, over fields that are not lapsed; valid until the next change
+  // ---- cursor over the unexpired fields; valid until the next change
 
   rewind(): void {
     this.at = 0;
@@ -551,7 +563,7 @@ export class Hashes implements ValueKind {
     this.bucket.push(entry);
   };
 
-  /** Returns the `location` of a random field, perhaps a lapsed one, or 0 if the hash is empty. */
+  /** Returns the `location` of a random field, which may have expired, or 0 if the hash is empty. */
   randomLocation(random32: () => number): number {
     const { list, root } = this;
     if (this.encoding !== LIST) return this.fields.table.randomEntry(this.tableOf(root, this.encoding), random32);
@@ -560,8 +572,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Visits the fields of a bucket, lapsed ones included. The hash must be a table. The cursor is that of
-   * HashTable.scan.
+   * Visits the fields of one bucket, including expired ones. The hash must have a table encoding. The cursor and the
+   * result are those of HashTable.scan.
    */
   scan(cursor: number, visit: (location: number) => void): number {
     return this.fields.table.scan(this.tableOf(this.root, this.encoding), cursor, visit);

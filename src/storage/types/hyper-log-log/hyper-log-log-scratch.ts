@@ -46,8 +46,8 @@ export class HyperLogLogScratch {
   }
 
   /**
-   * Raises a register; becomes dense if the sparse value would exceed `maxSparseBytes`. Returns one of RAISE, never
-   * tooLong.
+   * Sets register `index` to `height` if that is greater than its value. Converts to the dense encoding if the sparse
+   * one would exceed `maxSparseBytes`. Returns one of RAISE, never tooLong.
    */
   raise(index: number, height: number, maxSparseBytes: number): number {
     if (!this.isDense) {
@@ -72,8 +72,8 @@ export class HyperLogLogScratch {
   }
 
   /**
-   * Raises all registers to those of a union that includes this value, and so has validated it. As in Redis, the result
-   * is sparse only if all inputs are sparse and it never exceeds `maxSparseBytes` on the way.
+   * Raises all registers to those of `union`, which must include this value and has therefore validated it. As in
+   * Redis, the result is sparse only if all inputs are sparse and no intermediate result exceeds `maxSparseBytes`.
    */
   raiseToUnion(union: HyperLogLogUnion, maxSparseBytes: number): void {
     if (!union.hasDense) {

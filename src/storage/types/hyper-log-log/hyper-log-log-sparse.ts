@@ -1,11 +1,12 @@
 /**
- * The sparse body of a HyperLogLog: its 16384 registers as runs of equal height.
+ * The sparse encoding of a HyperLogLog: its 16384 registers, run-length encoded. "Height" is the value of a register.
+ * The opcodes are Redis's ZERO, XZERO and VAL:
  *
  *   00llllll            l + 1 registers of height 0             (1 … 64)
  *   01llllll llllllll   l + 1 registers of height 0             (1 … 16384)
  *   1hhhhhll            l + 1 registers of height h + 1         (1 … 4, height 1 … 32)
  *
- * A client can write any bytes with SET: all functions check the value and report damage.
+ * A client can store arbitrary bytes with SET, so all functions validate the value and report corruption.
  */
 import { reused } from '../../../env/module-state.ts';
 import { HEADER_BYTES, type HeightHistogram, REGISTERS } from './hyper-log-log.ts';
@@ -14,17 +15,17 @@ const LONG_ZERO = 0x40;
 const HEIGHT_RUN = 0x80;
 const MAX_ZERO_RUN = 64;
 const MAX_HEIGHT_RUN = 4;
-/** Higher registers need the dense encoding. */
+/** The largest register value that the sparse encoding can store. Larger values require the dense encoding. */
 const MAX_SPARSE_HEIGHT = 32;
 /** Length of the longest valid value. */
 export const MAX_SPARSE_BYTES = HEADER_BYTES + REGISTERS * 2;
-/** Runs that are checked for equal neighbours after a change. */
+/** The number of runs that are checked after a change for adjacent runs of equal height to merge. */
 const MERGED_RUNS = 5;
 
 /** Outcomes of raising a register. */
 export const RAISE = { kept: 0, raised: 1, damaged: 2, tooLong: 3 } as const;
 
-/** Walks over the runs of a body. */
+/** Iterates over the runs of a sparse HyperLogLog. */
 export class RunWalk {
   /** The current run: position, bytes, first register, number of registers, their height. */
   at = 0;
@@ -84,14 +85,16 @@ export function addSparse(histogram: HeightHistogram, buf: Buffer, start: number
   return walk.isWhole();
 }
 
-/** Returns the height of register `index` in the value buf[start, end), or -1 if the value is damaged. */
+/**
+ * Returns the value of register `index` in the sparse HyperLogLog buf[start, end), or -1 if the HyperLogLog is corrupt.
+ */
 export function sparseRegister(buf: Buffer, start: number, end: number, index: number): number {
   walk.start(buf, start, end);
   while (walk.next()) if (index < walk.first + walk.length) return walk.height;
   return -1;
 }
 
-/** Writes the body of an empty value; returns the length of the value. */
+/** Writes the sparse body of an empty HyperLogLog after the header. Returns the total length, including the header. */
 export function writeEmptyBody(buf: Buffer): number {
   return HEADER_BYTES + writeZeros(buf, HEADER_BYTES, REGISTERS);
 }
@@ -118,21 +121,21 @@ export class SparseEditor {
   /** Bytes of the value after `raise`. */
   length = 0;
   /**
-   * The offset and the first register of the run before the last one found. Edits never move its start, so the next
-   * search can resume there, and raising registers in ascending order takes one pass.
+   * The offset and first register of the run that precedes the most recently found run. Edits never move the start of
+   * this run, so the next search can resume there, and raising registers in ascending order takes a single pass.
    */
   private previousAt = HEADER_BYTES;
   private previousFirst = 0;
 
-  /** Makes the next search begin at the first run. Call it when the buffer gets another value. */
+  /** Makes the next search begin at the first run. Call it after loading a different value into the buffer. */
   rewind(): void {
     this.previousAt = HEADER_BYTES;
     this.previousFirst = 0;
   }
 
   /**
-   * Raises register `index` to `height`. Returns one of RAISE. tooLong means that nothing changed, because the height
-   * is too great or the value would exceed `maxBytes`.
+   * Sets register `index` to `height` if that is greater than its value. Returns one of RAISE. `tooLong` means that
+   * nothing was changed, because the height does not fit the sparse encoding or the value would exceed `maxBytes`.
    */
   raise(buf: Buffer, length: number, index: number, height: number, maxBytes: number): number {
     this.length = length;
@@ -171,7 +174,10 @@ export class SparseEditor {
     return true;
   }
 
-  /** Splits the current run in `parts`: before the register, the register, after it. Returns their bytes. */
+  /**
+   * Writes the replacement of the current run to `parts`: up to three runs, for the registers before `index`, for that
+   * register, and for those after it. Returns their size in bytes.
+   */
   private split(index: number, height: number): number {
     const before = index - walk.first;
     const behind = walk.first + walk.length - 1 - index;

@@ -37,7 +37,10 @@ export class HyperLogLogUnion {
   readonly buf = Buffer.from(this.words.buffer);
   /** True if a dense value was added. */
   hasDense = false;
-  /** Stays current while only sparse values are added, so their cardinality needs no pass over all registers. */
+  /**
+   * Kept up to date as long as only sparse values are added, so that their cardinality needs no pass over all
+   * registers.
+   */
   private readonly histogram = new HeightHistogram();
 
   clear(): void {

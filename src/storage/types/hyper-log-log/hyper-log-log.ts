@@ -1,12 +1,13 @@
 /**
- * HyperLogLog in the bytes of a string, in the format of Redis.
+ * HyperLogLog, stored in a string value in Redis's format.
  *
- *   header (16 bytes)   | HYLL | encoding: 0 dense, 1 sparse | 0 0 0 | cardinality u64, top bit set: unknown |     little endian
+ *   header (16 bytes)   | HYLL | encoding: 0 dense, 1 sparse | 0 0 0 | cached cardinality u64, top bit set: invalid |   little endian
  *   dense body          16384 registers of 6 bits, the lowest bits of a byte first: 12288 bytes
  *   sparse body         runs of equal registers                                                              hyper-log-log-sparse.ts
  *
- * An element raises register (hash mod 2^14) to a height: 1 + the number of zero bits that follow in its hash. The
- * histogram of the heights gives an estimate of the number of different elements.
+ * The value of a register is called its height. Adding an element raises register (hash mod 2^14) to at least 1 + the
+ * number of trailing zero bits in the rest of the hash. The number of distinct elements is estimated from the histogram
+ * of the heights.
  */
 import { MurmurHash64 } from './murmur-hash.ts';
 
@@ -22,14 +23,14 @@ const UNKNOWN_AT = 15;
 const UNKNOWN = 0x80;
 const TWO_32 = 4294967296;
 const SEED = 0xadc83b19;
-/** Bits of the hash in which zeros are counted: all but the 14 that choose the register. */
+/** The number of hash bits in which trailing zeros are counted: all except the 14 that select the register. */
 const COUNTED_BITS = 50;
-/** Values of a register of six bits. */
+/** The number of possible values of a 6-bit register. */
 const HEIGHTS = 64;
 /** 1 / (2 ln 2). */
 const ALPHA = 0.7213475204444817;
 
-/** The register that an element raises, and the height. */
+/** Hashes an element to the index of its register and the height (register value) that it contributes. */
 export class ElementRegister {
   index = 0;
   /** The height, from 1 to 51. */
@@ -64,7 +65,7 @@ export function isDense(bytes: Buffer, start: number): boolean {
   return bytes[start + ENCODING_AT] === HLL_ENCODING.dense;
 }
 
-/** Writes the 16 bytes of a header at `start`, with a cardinality of 0 that counts as known. */
+/** Writes the 16-byte header at `start`, with a valid cached cardinality of 0. */
 export function writeHeader(bytes: Buffer, start: number, encoding: number): void {
   bytes.fill(0, start, start + HEADER_BYTES);
   bytes.writeUInt32LE(MAGIC, start);
@@ -76,18 +77,18 @@ export function setEncoding(bytes: Buffer, start: number, encoding: number): voi
   bytes[start + ENCODING_AT] = encoding;
 }
 
-/** Returns the cardinality in the header, or -1 if it is unknown. */
+/** Returns the cardinality that is cached in the header, or -1 if the cache is invalid. */
 export function rememberedCardinality(bytes: Buffer, start: number): number {
   if ((bytes[start + UNKNOWN_AT] & UNKNOWN) !== 0) return -1;
   return bytes.readUInt32LE(start + CARDINALITY_AT + 4) * TWO_32 + bytes.readUInt32LE(start + CARDINALITY_AT);
 }
 
-/** Marks the cardinality in the header as unknown. Call it when a register changes. */
+/** Invalidates the cardinality that is cached in the header. Call it when a register changes. */
 export function forgetCardinality(bytes: Buffer, start: number): void {
   bytes[start + UNKNOWN_AT] |= UNKNOWN;
 }
 
-/** Stores the cardinality, which must be below 2^53, in the header. */
+/** Caches the cardinality, which must be below 2^53, in the header. */
 export function rememberCardinality(bytes: Buffer, start: number, cardinality: number): void {
   bytes.writeUInt32LE(cardinality >>> 0, start + CARDINALITY_AT);
   bytes.writeUInt32LE(Math.floor(cardinality / TWO_32), start + CARDINALITY_AT + 4);
@@ -100,7 +101,8 @@ export function denseRegister(bytes: Uint8Array, start: number, index: number): 
   const bit = index * 6;
   const at = start + HEADER_BYTES + (bit >> 3);
   const shift = bit & 7;
-  // The last register ends with its byte, so nothing is read beyond the value.
+  // Read the second byte only if the register extends into it, so that the last register causes no read past the end of
+  // the value.
   const pair = shift <= 2 ? bytes[at] : bytes[at] | (bytes[at + 1] << 8);
   return (pair >> shift) & 63;
 }
@@ -116,7 +118,7 @@ export function setDenseRegister(bytes: Uint8Array, start: number, index: number
 
 // ---- the estimate
 
-/** Number of registers per height. */
+/** A histogram of register values: `registers[height]` is the number of registers with that value. */
 export class HeightHistogram {
   readonly registers = new Int32Array(HEIGHTS);
 

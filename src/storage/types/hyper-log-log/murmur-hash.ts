@@ -1,4 +1,7 @@
-/** MurmurHash64A in 32-bit halves, for HyperLogLog: elements must raise the same registers as in Redis. */
+/**
+ * MurmurHash64A, computed in 32-bit halves. HyperLogLog uses it because elements must map to the same registers as in
+ * Redis.
+ */
 
 /** The multiplier 0xc6a4a7935bd1e995. */
 const M_HIGH = 0xc6a4a793;
@@ -6,7 +9,7 @@ const M_LOW = 0x5bd1e995;
 const M_LOW_TOP = M_LOW >>> 16;
 const M_LOW_BOTTOM = M_LOW & 0xffff;
 
-/** Returns its 64 bits in two fields, which the next `hash` overwrites. */
+/** Computes MurmurHash64A. The 64-bit result is left in `high` and `low`, which the next call of `hash` overwrites. */
 export class MurmurHash64 {
   /** The halves of the result of `hash`, as int32. */
   high = 0;
@@ -14,7 +17,7 @@ export class MurmurHash64 {
   private seed = 0;
   private seedHigh = 0;
 
-  /** Takes the low half of the seed, and its high half. */
+  /** `seed` and `seedHigh` are the low and high 32 bits of the seed. */
   constructor(seed: number, seedHigh = 0) {
     this.reseed(seed, seedHigh);
   }

@@ -1,10 +1,11 @@
 /**
- * The nodes of a long list (quick-list.ts): compact lists that are as fast at their front as at their end.
+ * The nodes of a quicklist (quick-list.ts): compact lists with a gap before them, so that pushes and pops are as fast
+ * at the front as at the end.
  *
  *   block:  | previous node | next node | gap u32 | gap bytes, unused | compact list | unused |
  *
- * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side is full does the
- * list move within its block, which makes space for many pushes.
+ * A pop at the front widens the gap and a push at the front narrows it; no other element moves. The list is moved
+ * within its block only when one side is full, which makes space for many pushes.
  */
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
@@ -14,7 +15,7 @@ import { elementBytes, isShortText, writeShortText } from '../encodings/compact-
 import { CompactList } from '../encodings/compact-list.ts';
 
 const GAP = 2;
-/** Words of a node before its gap, and their bytes. */
+/** The word indexes of a node's header. LIST_NODE_LEAD_BYTES is the size of that header. */
 export const LIST_NODE = { prev: 0, next: 1, gap: GAP } as const;
 export const LIST_NODE_LEAD_BYTES = 12;
 const LEAD_BYTES = LIST_NODE_LEAD_BYTES;
@@ -23,7 +24,8 @@ const END = 0xff;
 const MANY = 65535;
 
 /**
- * A CompactList whose handles are nodes. It does not link them: if a method returns another handle, the caller must.
+ * A CompactList whose handles are quicklist nodes. It does not maintain the links between nodes: if a method returns a
+ * different handle, the caller must relink the node.
  */
 export class ListNodes extends CompactList {
   constructor(arena: Arena) {

@@ -26,11 +26,11 @@ export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
 const COMPACT = 0;
 const QUICK = 1;
 const EMPTY_BYTES = 7;
-/** The maximum bytes that a short element may need: a node of its own. */
+/** An upper bound on the overhead of one short element, in bytes. In the worst case the element gets its own node. */
 const NODE_BYTES = 48;
 /** The maximum bytes that a change needs besides the new elements: to split, copy and merge nodes. */
 const CHANGE_BYTES = 512 * 1024;
-/** A new list is moved to a shorter block if its block is longer than this many times its bytes. */
+/** `shrinkNew` reallocates a new list if its block is at least this many times the size of its content. */
 const NEW_LIST_SLACK = 1.2;
 /** The offset of the first element of a compact list. */
 const FIRST_OFFSET = 6;
@@ -42,7 +42,7 @@ const FIRST_OFFSET = 6;
 export class Lists implements ValueKind {
   readonly compact: CompactList;
   readonly quick: QuickList;
-  /** A reader for many elements in a row. */
+  /** A reader for scanning many consecutive elements. */
   readonly reader: ElementReader;
   /** The open list. */
   root = 0;
@@ -119,8 +119,8 @@ export class Lists implements ValueKind {
   }
 
   /**
-   * Frees memory that `create` reserved for the elements and that integers did not need. Call it after a new list has
-   * all its elements.
+   * Frees the excess capacity that `create` allocated, which remains if integers were encoded more compactly than
+   * estimated. Call it after all elements were added to a new list.
    */
   cutNew(): void {
     const { root, compact } = this;
@@ -134,7 +134,8 @@ export class Lists implements ValueKind {
   }
 
   /**
-   * Changes the encoding if adding elements of `bytes` bytes in all would exceed the limit. Call it before adding them.
+   * Converts the list to a quicklist if adding `elements` elements with a total of `bytes` bytes would exceed the
+   * listpack limit. Call it before adding them.
    */
   expect(elements: number, bytes: number): void {
     if (this.encoding !== COMPACT) return;
@@ -148,7 +149,9 @@ export class Lists implements ValueKind {
     this.open(chain, QUICK);
   }
 
-  /** Changes the encoding back if the list is small enough. Call it after elements were removed or became shorter. */
+  /**
+   * Converts a quicklist back to a listpack if it is small enough. Call it after elements were removed or shortened.
+   */
   settle(): void {
     if (this.encoding === COMPACT) return;
     const { quick, root } = this;
@@ -171,7 +174,7 @@ export class Lists implements ValueKind {
     const { quick, root, arena } = this;
     const node = quick.first(root);
     const bytes = quick.nodes.bytes(node);
-    // Normally there is space, as the node is freed below.
+    // Keep the quicklist if there is no memory for the copy. The node is freed only after copying.
     if (!arena.reserve(bytes)) return;
     const start = quick.nodes.base(node);
     const list = this.compact.createFrom(arena.buf[node >>> SEGMENT_SHIFT], start, start + bytes);
@@ -192,8 +195,8 @@ export class Lists implements ValueKind {
   }
 
   /**
-   * Works like `removeRange`, but does not free many elements at once. Returns the root of a quicklist with them for
-   * the caller to drop, or 0.
+   * Like `removeRange`, but detaches a long range instead of freeing it immediately. Returns the root of a quicklist
+   * with the detached nodes, which the caller must drop, or 0.
    */
   cutRange(index: number, count: number): number {
     if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
@@ -322,7 +325,8 @@ export class Lists implements ValueKind {
     this.at = at;
     const isBehind = this.remove();
     if (!isThere) return false;
-    // The previous element keeps its offset. Its node may have another handle, if the removed element was in it.
+    // The previous element keeps its offset, but its node may have been reallocated if it also contained the removed
+    // element.
     if (before !== node) this.node = before;
     else if (this.encoding !== COMPACT && isLastOfNode)
       this.node = isBehind ? this.quick.prev(this.node) : this.quick.last(this.root);

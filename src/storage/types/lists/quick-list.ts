@@ -1,18 +1,21 @@
 /**
- * Long lists: a chain of compact lists.
+ * The quicklist encoding of long lists: a doubly linked list of compact lists (listpacks).
  *
  *   root (32 bytes):  | first node | last node | elements | nodes | bookmark |
  *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
  *
- * A list is the handle of its root, which only defragmentation changes. A *position* is a node and an offset in its
- * compact list. Methods that seek or change leave one in `node` and `at`; all other positions are invalid after a
- * change.
+ * A list is identified by the handle of its root, which only defragmentation changes. A *position* is a node and an
+ * offset in its compact list. Methods that seek or modify leave a position in `node` and `at`; all other positions are
+ * invalid after a modification.
  *
  * Invariant 1: no node is empty; a root without nodes exists only within the command that created or emptied it.
+ *
  * Invariant 2: a node grows only within the limits of the settings; an element that exceeds them has a node of its own.
- * Invariant 3: when a node gets another handle, `moved` updates its root and neighbours.
- * Invariant 4: the bookmark is 0 or a node of the chain. Defragmentation continues there, because it could not seek in
- *              a short step.
+ *
+ * Invariant 3: when a node is reallocated, `moved` updates the root and the node's neighbours.
+ *
+ * Invariant 4: the bookmark is 0 or a node of the list. Defragmentation resumes there, because seeking by index would
+ * take too long for one step.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -38,7 +41,10 @@ export const QUICK_ROOT = { first: FIRST, nodes: NODES } as const;
 const FIRST_OFFSET = 6;
 /** The maximum bytes of a node, indexed by the negated list-max-listpack-size. */
 const BYTES_BY_LIMIT = [0, 4096, 8192, 16384, 32768, 65536];
-/** The maximum bytes of a node if the setting limits its elements. */
+/**
+ * The maximum size of a node in bytes when list-max-listpack-size limits the number of elements (SIZE_SAFETY_LIMIT in
+ * Redis).
+ */
 const SAFE_BYTES = 8192;
 const MAX_LIMIT_ELEMENTS = 32767;
 
@@ -57,7 +63,9 @@ function elementOverhead(bytes: number): number {
   return bytes < 64 ? 2 : bytes < 4096 ? 4 : 10;
 }
 
-/** Works on any long list of one arena, under the shard's latch. It has one position for all of them. */
+/**
+ * Operates on any quicklist of one arena, under the shard's latch. The position (`node`, `at`) is shared by all lists.
+ */
 export class QuickList {
   readonly nodes: ListNodes;
   /** The position that the last seek or change left. */
@@ -114,27 +122,31 @@ export class QuickList {
 
   // ---- limits
 
-  /** Returns true if this is too much for a single compact list. Decides when a listpack becomes a quicklist. */
+  /**
+   * Returns true if this many bytes or elements exceed the limit of a single compact list. Decides when a listpack is
+   * converted to a quicklist.
+   */
   exceeds(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     return bytes > limitBytes(limit) || elements > limitElements(limit);
   }
 
   /**
-   * Decides when a quicklist becomes a listpack again: at half the limits, so that a list does not change back and
-   * forth.
+   * Returns true if a single-node quicklist of this size should be converted back to a listpack. The threshold is half
+   * the limit, so that a list does not alternate between the encodings.
    */
   isHalfFilled(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     if (limit < 0) return bytes <= limitBytes(limit) / 2;
-    // The setting has no limit in bytes, but a single element that is too long for a shared node keeps its quicklist.
+    // A positive setting limits only the number of elements, but a single element that is too long to share a node
+    // stays in a quicklist.
     return elements <= Math.floor(limitElements(limit) / 2) && (elements > 1 || bytes <= SAFE_BYTES);
   }
 
   /** Returns true if a compact list of this size is allowed in a node. */
   private fitsNode(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
-    // The lead is included, because blocks of exactly 8 KiB waste no memory.
+    // Count the node's header towards the limit, because blocks of exactly 8 KiB waste no memory.
     return bytes + NODE_LEAD_BYTES <= limitBytes(limit) && elements <= limitElements(limit);
   }
 
@@ -148,7 +160,7 @@ export class QuickList {
 
   // ---- the chain
 
-  /** Updates the references to a node that has got another handle. */
+  /** Updates the root and the neighbours after a node was reallocated from `old` to `node`. */
   private moved(root: number, old: number, node: number): void {
     if (old === node) return;
     if (this.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
@@ -160,7 +172,7 @@ export class QuickList {
     else this.setWord(next, PREV, node);
   }
 
-  /** Links a new node after `prev`, or as the first if that is 0. Does not count its elements. */
+  /** Links a new node after `prev`, or at the front if `prev` is 0. Does not update the list's element count. */
   private link(root: number, prev: number, node: number): void {
     const next = prev === 0 ? this.first(root) : this.next(prev);
     const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
@@ -174,7 +186,7 @@ export class QuickList {
     this.setWord(root, NODES, this.nodeCount(root) + 1);
   }
 
-  /** Removes a node from the chain and frees it. Does not count its elements. */
+  /** Unlinks a node and frees it. Does not update the list's element count. */
   private unlink(root: number, node: number): void {
     const prev = this.prev(node);
     const next = this.next(node);
@@ -240,8 +252,8 @@ export class QuickList {
   }
 
   /**
-   * Splits a node before `at`, which is not its start, and adds an element between the halves, to one of them if it has
-   * space.
+   * Splits a node before `at`, which must not be its first element, and inserts an element between the halves. The
+   * element goes into the half that `toTail` selects if it has space, or else into a new node.
    */
   private insertSplitting(
     root: number,
@@ -269,7 +281,7 @@ export class QuickList {
     this.mergeAround(root, centre);
   }
 
-  /** Merges the nodes around one as far as the limits allow, as Redis does. */
+  /** Merges `centre` and its neighbours as far as the limits allow, like _quicklistMergeNodes in Redis. */
   private mergeAround(root: number, centre: number): void {
     const prev = this.prev(centre);
     if (prev !== 0 && this.prev(prev) !== 0) this.mergeWithNext(root, this.prev(prev));
@@ -300,7 +312,7 @@ export class QuickList {
     const oldBytes = nodes.sizeAt(node, at);
     const grownBytes = nodes.bytes(node) - oldBytes + bytes + elementOverhead(bytes);
     if (count === 1) {
-      // Use a new node, so that a long element frees its block.
+      // Replace the whole node, so that the large block of a long element is freed.
       this.link(root, node, this.newNode(buf, start, end));
       this.unlink(root, node);
     } else if (bytes + elementOverhead(bytes) <= oldBytes || this.fitsNode(grownBytes, count)) {
@@ -462,8 +474,8 @@ export class QuickList {
   }
 
   /**
-   * Moves the nodes out of sparse slabs. The position of the loop counts the nodes that are left, so that pushes cannot
-   * prolong it.
+   * Moves the nodes out of sparse slabs. The loop position counts the remaining nodes, so that pushes between steps
+   * cannot prolong the loop. Returns true if the next step must continue.
    */
   defragment(root: number, mover: BlockMover): boolean {
     let node = this.word(root, BOOKMARK);

@@ -36,7 +36,7 @@ const MAX_LIST_BYTES = 2 ** 30;
 const LIST_ELEMENT_BYTES = 12;
 
 export const SET_ENCODING = { integers: 0, list: 1, table: 2 } as const;
-// Constants of this module are immediates in compiled code.
+// Module-private copies of the constants, which V8 compiles to immediates.
 const INTEGERS = SET_ENCODING.integers;
 const LIST = SET_ENCODING.list;
 const TABLE = SET_ENCODING.table;
@@ -88,7 +88,7 @@ export class Sets implements ValueKind {
   }
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
-    // A bucket has about nine entries.
+    // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
     if (encoding === TABLE) return this.table.releaseStep(root, Math.ceil(budget / 8), this.releaseEntry);
     this.arena.release(root);
     return false;
@@ -154,7 +154,10 @@ export class Sets implements ValueKind {
     return entriesBytes(all, allBytes) + this.table.growthBytes(0, all) + compact * 2;
   }
 
-  /** Changes the encoding if `members` members alone exceed its limit. Call it before adding them at once. */
+  /**
+   * Converts the set to a hash table if `members` new members alone exceed the limit of its encoding. Call it before
+   * adding them in bulk.
+   */
   expect(root: number, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
@@ -184,7 +187,7 @@ export class Sets implements ValueKind {
     this.arena.release(from);
   }
 
-  /** Adds an absent member without checking the limits. */
+  /** Adds a member that is known not to be in the set, without checking the limits of the encoding. */
   private appendMissing(bytes: Buffer, start: number, end: number): void {
     if (this.encoding === LIST) this.root = this.list.append(this.root, bytes, start, end);
     else this.insertEntry(this.root, this.hasher.hash(bytes, start, end), bytes, start, end);
@@ -211,7 +214,7 @@ export class Sets implements ValueKind {
     return this.integers.probeText(bytes, start, end) && this.integers.find(root);
   }
 
-  /** Returns true if this set has the current member of a cursor, which may be of another shard. */
+  /** Returns true if the set contains the current member of `cursor`, which may iterate over a set in another shard. */
   hasMember(root: number, encoding: number, cursor: SetCursor): boolean {
     if (encoding === INTEGERS && cursor.isInteger) {
       this.integers.probeHalves(cursor.high, cursor.low);
@@ -259,7 +262,8 @@ export class Sets implements ValueKind {
   }
 
   /**
-   * Changes a set of integers to a table if it exceeds the limit. Call it after copying the set from a file or payload.
+   * Converts an intset to a hash table if it exceeds the size limit. Call it after copying the set from a file or
+   * payload.
    */
   expectIntegers(): void {
     const max = Math.min(this.limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
@@ -288,10 +292,7 @@ export class Sets implements ValueKind {
     return true;
   }
 
-  /**
-   * Changes the set in `root` and `encoding` to encoding 0 if that allows this number of members. All members must be
-   * integers.
-   */
+  /** Converts the set in `root` and `encoding` to an intset if its size allows that. All members must be integers. */
   preferIntegers(): void {
     if (this.encoding === INTEGERS) return;
     const from = this.root;
@@ -360,7 +361,7 @@ export class Sets implements ValueKind {
     else this.root = this.integers.removeAt(root, this.picked);
   }
 
-  /** Loads member `index` of a set of encoding 0 or 1. */
+  /** Loads the member at `index` of an intset or listpack set. */
   loadIndex(root: number, encoding: number, index: number): void {
     if (encoding === INTEGERS) {
       this.picked = index;
@@ -380,7 +381,7 @@ export class Sets implements ValueKind {
     this.mEnd = list.vEnd;
   }
 
-  /** Loads the member of an entry of encoding 2. */
+  /** Loads the member of an entry of a hash table set. */
   loadEntry(entry: number): void {
     const segment = entry >>> SEGMENT_SHIFT;
     const granule = entry & OFFSET_MASK;
@@ -403,7 +404,8 @@ export class Sets implements ValueKind {
 
 /** Returns the maximum bytes of the blocks of `members` entries, including what their size classes waste. */
 function entriesBytes(members: number, memberBytes: number): number {
-  // Blocks up to 512 bytes come in steps of 16. Longer ones are at most an eighth too long, up to a page.
+  // Block sizes up to 512 bytes are rounded up to a multiple of 16. Larger blocks waste at most an eighth, or up to a
+  // page.
   return Math.ceil(members * (MEMBER_AT + 16) + memberBytes * 1.25 + Math.min(members, memberBytes / 4096) * 4096);
 }
 
@@ -416,17 +418,17 @@ export class SetCursor {
   mView: DataView = new DataView(new ArrayBuffer(0));
   mStart = 0;
   mEnd = 0;
-  /** True if the set has encoding 0. The member is then high * 2^32 + low. */
+  /** True if the set is an intset. The member is then high * 2^32 + low. */
   isInteger = false;
   high = 0;
   low = 0;
   private sets: Sets | null = null;
   private root = 0;
   private encoding: number = INTEGERS;
-  /** The member's index in encoding 0, or its offset in encoding 1. */
+  /** The member's index in an intset, or its offset in a listpack. */
   private at = 0;
   private count = 0;
-  /** The cursor of the table scan and the entries of the current bucket, in encoding 2. */
+  /** For a hash table set: the scan cursor and the entries of the current bucket. */
   private scanAt = 0;
   private scanned = false;
   private bucket = new Int32Array(64);
@@ -434,7 +436,10 @@ export class SetCursor {
   private isLoaded = false;
   private hashValue = 0;
   private isHashed = false;
-  /** An integer as text. It is copied here because other reads of the set overwrite its texts. */
+  /**
+   * The decimal string of an integer member. It is copied here because other reads of the set overwrite the shared
+   * scratch buffer.
+   */
   private readonly text = Buffer.alloc(24);
   private readonly textView = new DataView(this.text.buffer, this.text.byteOffset, this.text.length);
 
@@ -468,8 +473,8 @@ export class SetCursor {
   }
 
   /**
-   * Moves `members` members on, at least one. Returns false if there is no member there. Only `high` and `low` are
-   * valid until `load` is called.
+   * Advances by `members` members, at least one. Returns false if that passes the end. Only `high` and `low` are valid
+   * until `load` is called.
    */
   skip(members: number): boolean {
     const sets = this.sets!;

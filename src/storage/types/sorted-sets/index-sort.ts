@@ -6,9 +6,9 @@
 /** Orders two elements with equal keys: negative if `a` comes first, positive if `b` does, 0 to keep their order. */
 export type CompareTied = (a: number, b: number) => number;
 
-/** Runs of this length are sorted by insertion. */
+/** The length of the initial runs, which are sorted by insertion sort. */
 const RUN = 8;
-/** Up to this limit, one pass selects the first elements. */
+/** If `limit` is at most this, the first elements are selected in one pass (`selectFirst`) instead of by merge sort. */
 const MAX_SELECTED = 32;
 
 /**

@@ -1,11 +1,12 @@
 /**
- * Members with scores that a command collects before it changes anything or replies. In private memory of the thread,
- * reused by every command.
+ * Members with scores that a command collects before it modifies anything or replies. They are stored in the thread's
+ * private memory, which every command reuses.
  *
- *   element  its score, and its bytes bytes[starts[i], starts[i] + lengths[i])
- *   index    the hashes of elements 0 … indexed - 1, and slots by open addressing: 1 + number of the element, 0 = free;
- *            at most half full. It is built by the first `find`, so commands that only collect and sort do not pay for
- *            it.
+ *   element  its score, and its member bytes[starts[i], starts[i] + lengths[i])
+ *   index    the hashes of elements 0 … indexed - 1, and an open-addressing table, at most half full, whose slots
+ *            contain 1 + the element's number, or 0 if free
+ *
+ * The index is built by the first `find`, so commands that only collect and sort do not pay for it.
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
@@ -16,7 +17,7 @@ import { compareBytes } from './score-range.ts';
 
 const FIRST_ELEMENTS = 256;
 const FIRST_BYTES = 8192;
-/** `clear` frees longer arrays and buffers, which only a huge result needs. */
+/** `clear` releases arrays and buffers that exceed these sizes, because only a huge result needs them. */
 const KEPT_ELEMENTS = 65536;
 const KEPT_BYTES = 4 * 1024 * 1024;
 
@@ -57,7 +58,10 @@ export class ScoreCollector {
     }
   }
 
-  /** Frees the slots of `elements` elements. An earlier command may have made the table too long to fill with zeros. */
+  /**
+   * Clears the index slots of the first `elements` elements. Zero-filling the whole table could be slow, because an
+   * earlier command may have made it very large.
+   */
   private freeSlots(elements: number): void {
     const { slots, hashes } = this;
     const mask = slots.length - 1;
@@ -88,7 +92,7 @@ export class ScoreCollector {
     this.index(this.hash);
   }
 
-  /** Adds an absent member. Returns its number. */
+  /** Adds a member that is known not to be in the collector. Returns its element number. */
   append(buf: Buffer, start: number, end: number, score: number): number {
     const i = this.count;
     if (i === this.scores.length) this.resize(i * 2);
@@ -137,7 +141,7 @@ export class ScoreCollector {
 
   private resize(elements: number): void {
     const { scores, starts, lengths, count } = this;
-    // One assignment keeps the arrays equally long if an allocation is refused.
+    // Allocate all arrays before assigning any, so that they keep equal lengths if an allocation fails.
     [this.scores, this.starts, this.lengths] = [
       newArray(Float64Array, elements),
       newArray(Float64Array, elements),

@@ -29,8 +29,8 @@ export class ScoreRange {
 }
 
 /**
- * Parses one end of a score range as strtod does: the text ends at a zero byte, empty text is 0, too large numbers are
- * infinite.
+ * Parses one bound of a score range as strtod does: the string ends at a NUL byte, an empty string is 0, and numbers
+ * that overflow are infinite.
  */
 function parseEnd(buf: Buffer, start: number, end: number): number {
   const value = parseFloatStrict(buf, start, end);
@@ -49,7 +49,7 @@ function isSpace(byte: number): boolean {
   return byte === SPACE || (byte >= FIRST_CONTROL_SPACE && byte <= LAST_CONTROL_SPACE);
 }
 
-/** An end of a range of members. */
+/** The kinds of bound of a lexicographic range: `-`, `+`, `[member` and `(member`. */
 export const LEX_END = { first: 0, last: 1, included: 2, excluded: 3 } as const;
 
 /** A range of members in order of their bytes. It refers to the buffer that was parsed and does not copy the bytes. */

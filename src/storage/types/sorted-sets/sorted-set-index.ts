@@ -31,7 +31,7 @@ const PROBE_BYTES = 0;
 const PROBE_BEFORE_ALL = 1;
 const PROBE_BEHIND_ALL = -1;
 
-/** Works on any large sorted set of one arena, named by its root. Ranks count from 0. */
+/** Operates on any large sorted set of one arena; a set is identified by its root. Ranks are 0-based. */
 export class SortedSetIndex implements TieBreak {
   readonly tree: OrderedTree;
   readonly table: HashTable;
@@ -87,7 +87,7 @@ export class SortedSetIndex implements TieBreak {
     this.link(root, this.newEntry(this.hash, buf, start, end, score), buf, start, end, score);
   }
 
-  /** Adds an absent member. */
+  /** Adds a member that is known not to be in the set. */
   insert(root: number, buf: Buffer, start: number, end: number, score: number): void {
     this.hash = this.hasher.hash(buf, start, end);
     this.insertMissing(root, buf, start, end, score);
@@ -166,7 +166,7 @@ export class SortedSetIndex implements TieBreak {
 
   // ---- ranks
 
-  /** Counts the elements before this one. */
+  /** Returns the rank of an entry: the number of elements before it. */
   rankOf(root: number, entry: number): number {
     const tree = this.treeOf(root);
     this.probeEntry(entry);
@@ -188,7 +188,7 @@ export class SortedSetIndex implements TieBreak {
     return this.rankAt(root, range.max, false);
   }
 
-  /** Counts the elements before a range of members. The result has a meaning only if all scores are equal. */
+  /** Counts the elements before a lexicographic range. The result is meaningful only if all scores are equal. */
   countBelowLex(root: number, range: LexRange): number {
     if (range.minKind === LEX_END.first) return 0;
     if (range.minKind === LEX_END.last) return this.count(root);
@@ -228,7 +228,10 @@ export class SortedSetIndex implements TieBreak {
     this.probeBytes(this.arena.view[entry >>> SEGMENT_SHIFT], start, start + this.memberBytes(entry));
   }
 
-  /** Orders an entry against the probe. The tree calls it for entries of the same score. */
+  /**
+   * Compares an entry's member with the probe (the member or bound that is being searched for). The tree calls it to
+   * break ties between equal scores.
+   */
   compare(entry: number): number {
     if (this.probe !== PROBE_BYTES) return this.probe;
     const start = ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
@@ -252,7 +255,8 @@ export class SortedSetIndex implements TieBreak {
   growthBytes(root: number, members: number, memberBytes: number): number {
     const table = root === 0 ? 0 : this.tableOf(root);
     const tree = root === 0 ? 0 : this.treeOf(root);
-    // Blocks up to 512 bytes come in steps of 16. Longer ones are at most an eighth too long, up to a page.
+    // Block sizes up to 512 bytes are rounded up to a multiple of 16. Larger blocks waste at most an eighth, or up to a
+    // page.
     const blocks = members * (MEMBER_AT + 16) + memberBytes * 1.25 + Math.min(members, memberBytes / 4096) * 4096;
     return (
       Math.ceil(blocks) + this.table.growthBytes(table, members) + this.tree.growthBytes(members, tree) + ROOT_BYTES
@@ -264,7 +268,7 @@ export class SortedSetIndex implements TieBreak {
     const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (words[at + 2] === 0) {
-      // A bucket has about nine entries.
+      // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
       if (this.table.releaseStep(words[at], Math.ceil(budget / 8), this.releaseEntry)) return true;
       this.arena.willChange(root);
       words[at + 2] = 1;

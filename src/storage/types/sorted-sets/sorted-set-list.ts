@@ -11,11 +11,14 @@ import { compareBytes } from './score-range.ts';
 
 /** Enough space for any double as text. */
 const SCORE_TEXT_BYTES = 64;
-/** `skipBelow` parses the score of one in this many members. It is a power of two. */
+/** The stride of `skipBelow`, which first parses the score of only every JUMP-th member. It must be a power of two. */
 const JUMP = 8;
 const MINUS_ZERO = Buffer.from('-0', 'latin1');
 
-/** Works on any small sorted set of one arena. Offset 0 means none, and a change may return another handle. */
+/**
+ * Operates on any listpack-encoded sorted set of one arena. Offset 0 means none, and a modification may return a
+ * different handle.
+ */
 export class SortedSetList {
   readonly list: CompactList;
   /** The number of members that the last `skipBelow` has passed. */
@@ -70,9 +73,9 @@ export class SortedSetList {
   }
 
   /**
-   * Skips the members from offset `at` on whose scores are below `score`, or with `orEqual` not above `score`. Returns
-   * the offset of the next member, or 0, and sets `skipped`. Parsing a score costs much more than passing one, so the
-   * search jumps ahead and then bisects the last jump.
+   * Starting at offset `at`, skips the members whose scores are below `score`, or with `orEqual` not above `score`.
+   * Returns the offset of the next member, or 0, and sets `skipped`. Parsing a score costs much more than skipping it,
+   * so the search advances in strides and then bisects the last stride.
    */
   skipBelow(h: number, at: number, score: number, orEqual: boolean): number {
     this.skipped = 0;
@@ -88,7 +91,7 @@ export class SortedSetList {
     return at;
   }
 
-  /** Adds an absent member, whose bytes must not be in this list. Returns the list. */
+  /** Adds a member that is known not to be in the set. Its bytes must not be in this list. Returns the list. */
   insert(h: number, buf: Buffer, start: number, end: number, score: number): number {
     return this.insertAt(h, this.offsetFor(h, buf, start, end, score), buf, start, end, score);
   }
@@ -110,8 +113,8 @@ export class SortedSetList {
   }
 
   /**
-   * Changes the score of the member at `at` from 0 to -0, which only old files contain and no command makes. Returns
-   * the list.
+   * Changes the score of the member at `at` from 0 to -0. Only old files contain -0 in this encoding; no command stores
+   * it. Returns the list.
    */
   setMinusZero(h: number, at: number): number {
     return this.list.replace(h, this.list.next(h, at), MINUS_ZERO, 0, MINUS_ZERO.length);

@@ -27,18 +27,23 @@ const MAX_LIST_BYTES = 2 ** 30;
 const LIST_PAIR_BYTES = 48;
 const MAX_INITIAL_LIST_BYTES = 16 * 1024;
 
-/** Fewer elements than this are always removed one by one. */
+/**
+ * The minimum number of removed elements for which `removeRangeByCopy` is used. Fewer are always removed one by one.
+ */
 const LEFT_BEHIND = 1024;
 /** Copying an element takes this many times as long as removing one. */
 const COPY_COST = 2;
-/** Longest block of a large set: a member may have 16 MiB. */
+/** An upper bound on the size of one block of a large set, whose members can be up to 16 MiB long. */
 const LARGEST_BLOCK = 1 << 25;
 
 /** Conditions of `add`. */
 export const ADD_FLAG = { increment: 1, onlyNew: 2, onlyPresent: 4, onlyGreater: 8, onlyLess: 16 } as const;
 const { increment: INCREMENT, onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 const { onlyGreater: ONLY_GREATER, onlyLess: ONLY_LESS } = ADD_FLAG;
-/** Results of `add`. `kept` means that the member already has this score. */
+/**
+ * Results of `add`. `refused` means that a flag prevented the change, and `kept` that the member already has this
+ * score.
+ */
 export const ADD_RESULT = { refused: 0, kept: 1, updated: 2, added: 3, notANumber: 4 } as const;
 
 /**
@@ -58,14 +63,14 @@ export class SortedSets implements ValueKind {
   mView: DataView;
   mStart = 0;
   mEnd = 0;
-  /** The ranks `from` … `to` - 1, set by `scoreRange` and `lexRange`. */
+  /** The result of `scoreRange` and `lexRange`: the half-open range of ranks [from, to). */
   from = 0;
   to = 0;
 
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
   private cursorRoot = 0;
-  /** The cursor's offset in the list. Encoding 1 uses the tree's cursor. */
+  /** The cursor's offset in a listpack. The skiplist encoding uses the tree's cursor instead. */
   private cursorAt = 0;
   private cursorEncoding = LIST;
 
@@ -146,8 +151,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must allow the
-   * member.
+   * Appends a new member, which must sort after all others, to the set in `root` and `encoding`. The member must fit
+   * the limits of that encoding.
    */
   append(buf: Buffer, start: number, end: number, score: number): void {
     if (this.encoding === LIST) this.root = this.small.append(this.root, buf, start, end, score);
@@ -166,7 +171,10 @@ export class SortedSets implements ValueKind {
     return this.index.growthBytes(0, all, list + memberBytes) + (list + memberBytes + members * LIST_PAIR_BYTES) * 2;
   }
 
-  /** Changes the encoding if `members` members alone exceed its limit. Call it before adding them at once. */
+  /**
+   * Converts the set to the skiplist encoding if `members` new members alone exceed the listpack limit. Call it before
+   * adding them in bulk.
+   */
   expect(root: number, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
@@ -249,8 +257,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Restores the score -0, which adding to a list has made 0. Call it after adding such a member from the list of an
-   * old file.
+   * Restores a member's score to -0 after `add` has normalized it to 0 in a listpack. Call it after adding such a
+   * member from the listpack or ziplist of an old file.
    */
   keepMinusZero(buf: Buffer, start: number, end: number): void {
     const { root, small } = this;
@@ -305,9 +313,9 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Removes a range that has most elements of a large set: copies the remaining ones to a new set in `root` and
-   * `encoding`, and the caller drops the old set. Returns false, and changes nothing, if copying is not faster or there
-   * is no memory for it.
+   * Removes a range that covers most of a large set by copying the remaining elements to a new set in `root` and
+   * `encoding`. The caller must drop the old set. Returns false, and changes nothing, if copying would not be faster or
+   * there is no memory for it.
    */
   leaveBehind(root: number, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
@@ -324,7 +332,7 @@ export class SortedSets implements ValueKind {
     return true;
   }
 
-  /** Returns the bytes of `count` members from rank `rank` on. Only for encoding 1. */
+  /** Returns the total length of `count` members starting at rank `rank`. Only for the skiplist encoding. */
   private memberBytesOf(root: number, rank: number, count: number): number {
     let bytes = 0;
     if (count > 0) this.seekRank(root, 1, rank);
@@ -335,7 +343,10 @@ export class SortedSets implements ValueKind {
     return bytes;
   }
 
-  /** Appends `count` elements of `from`, from rank `rank` on, to the set in `root`. Only for encoding 1. */
+  /**
+   * Appends `count` elements of the set `from`, starting at rank `rank`, to the set in `root`. Only for the skiplist
+   * encoding.
+   */
   private copyRange(from: number, rank: number, count: number): void {
     if (count > 0) this.seekRank(from, 1, rank);
     for (; count > 0; count--) {
@@ -388,8 +399,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Returns true if the scores differ. Then `lexRange` depends on the encoding and on the shape of the tree, which a
-   * copy does not share. Moves the cursor.
+   * Returns true if not all scores are equal. The result of `lexRange` then depends on the encoding and the shape of
+   * the tree, which can differ in a copy of the set. Moves the cursor.
    */
   hasMixedScores(root: number, encoding: number): boolean {
     this.seekRank(root, encoding, 0);
@@ -460,13 +471,16 @@ export class SortedSets implements ValueKind {
     this.loadMember();
   }
 
-  /** Fills `score`. In encoding 1 this does not read the member's entry, which is often a cache miss. */
+  /**
+   * Loads the cursor's score into `score`. In the skiplist encoding this avoids reading the member's entry, which is
+   * often a cache miss.
+   */
   loadScore(): void {
     if (this.cursorEncoding !== LIST) this.score = this.index.tree.key();
     else this.score = this.small.scoreAt(this.cursorRoot, this.cursorAt);
   }
 
-  /** Fills the member registers with the member of an entry of encoding 1. */
+  /** Fills the member registers with the member of an entry of a skiplist-encoded set. */
   loadEntry(entry: number): void {
     this.mBuf = this.arena.buf[entry >>> SEGMENT_SHIFT];
     this.mView = this.arena.view[entry >>> SEGMENT_SHIFT];

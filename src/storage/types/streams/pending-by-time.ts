@@ -1,6 +1,6 @@
 /**
- * The pending entries of a group in the order of time (PendingEntries.timeKey): it finds those that have been idle for
- * long. A group has this tree from its first XNACK or CLAIM on; root 0 means that it has none.
+ * An index of a consumer group's pending entries by delivery time (PendingEntries.timeKey), to find entries that have
+ * been idle for a long time. A group gets this tree with its first XNACK or CLAIM; root 0 means that it has none.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -34,14 +34,14 @@ export class PendingByTime {
       throw new Error('stream: a pending entry is missing in the order of time');
   }
 
-  /** Puts the copy of an entry in its place. The old block must still be readable. */
+  /** Replaces an entry in the tree with its relocated copy `entry`. The old block must still be readable. */
   replace(root: number, entry: number): void {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
     this.tree.replaceEntry(root, this.entries.timeKey(entry), entry);
   }
 
-  /** Makes the tree for all entries of `byId`, the root of a tree in the order of ids. */
+  /** Builds the tree from all entries of `byId`, the root of a tree that is ordered by id. Returns the new root. */
   create(byId: number): number {
     const { tree } = this;
     const root = tree.create();
@@ -54,7 +54,7 @@ export class PendingByTime {
       keys[i] = this.entries.timeKey(entries[i]);
       if (i > 0 && keys[i] < keys[i - 1]) isSorted = false;
     }
-    // Appending needs no comparisons. Entries with equal times stay in the order of their ids.
+    // Sort first and then append, which needs no comparisons in the tree. Entries with equal times stay in id order.
     const order = isSorted ? null : Uint32Array.from(keys.keys()).sort((a, b) => keys[a] - keys[b] || a - b);
     for (let i = 0; i < entries.length; i++) {
       const at = order === null ? i : order[i];

@@ -1,13 +1,13 @@
 /**
- * The block of a pending entry (stream-pending.ts).
+ * The block layout of an entry in a consumer group's pending entries list (stream-pending.ts).
  *
  *   32 bytes  | id, 4 words | consumer | delivered ms, low | ms high, 16 bits; times high, 16 bits | times, low |
  *
- * `delivered` is when it was last delivered, and `times` is how often. Both have 48 bits; greater numbers are stored as
- * the maximum.
+ * `delivered` is the time of the last delivery, and `times` is the delivery count. Both are 48 bits wide; greater
+ * values are clamped.
  *
- * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of
- * its XNACK.
+ * XNACK releases an entry from its consumer. A nacked entry has no consumer (0), and stores the sequence number of its
+ * XNACK instead of the delivery time.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -21,10 +21,10 @@ export const PENDING_TIMES_LOW = 7;
 const TWO_32 = 4294967296;
 const TWO_48 = 2 ** 48;
 const MAX_48 = TWO_48 - 1;
-/** The greatest number of deliveries. It stands for 2^63 - 1, the greatest one of Redis. */
+/** The maximum stored delivery count. It represents 2^63 - 1, the maximum delivery count in Redis. */
 export const MAX_TIMES = MAX_48;
 
-/** Reads and writes the fields of such blocks. It neither allocates them nor announces changes. */
+/** Reads and writes the fields of pending entry blocks. It neither allocates blocks nor calls willChange. */
 export class PendingEntries {
   private readonly arena: Arena;
 
@@ -61,7 +61,10 @@ export class PendingEntries {
     return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
   }
 
-  /** Returns the delivery time in unix ms. It is 0 for a nacked entry, which is idle long enough for every consumer. */
+  /**
+   * Returns the delivery time in unix ms. Returns 0 for a nacked entry, so that the entry satisfies any minimum idle
+   * time.
+   */
   deliveredMs(entry: number): number {
     return this.consumerOf(entry) === 0 ? 0 : this.timeOrNumber(entry);
   }
@@ -78,8 +81,8 @@ export class PendingEntries {
   }
 
   /**
-   * Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is
-   * new.
+   * Stores `time` (the delivery time in unix ms, or the sequence number of the XNACK) and the delivery count `times`.
+   * The caller has called willChange, or the block is new.
    */
   write(entry: number, time: number, times: number): void {
     const words = this.arena.i32[entry >>> SEGMENT_SHIFT];

@@ -1,7 +1,7 @@
 /**
  * Iterates over the entries of a stream from one id to another, forwards or backwards, and reads their fields.
- * Registers are valid until the stream changes. Only one iteration at a time: the cursor uses the position in the tree
- * of nodes.
+ * Registers are valid until the stream changes. Only one iteration can be active at a time, because the cursor uses the
+ * shared position of the node tree.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -19,9 +19,9 @@ const TWO_32 = 4294967296;
 export class StreamCursor {
   // ---- the current entry, after `next` returned true
   readonly id = new StreamId();
-  /** Number of its fields. Call `readName` and `readValue` alternately, once for each field. */
+  /** The number of fields of the current entry. Call `readName` and `readValue` alternately, once for each field. */
   fields = 0;
-  /** Its node, and the offset of its flags in the segment's buffer. */
+  /** The node of the current entry, and the offset of the entry's flags in the segment's buffer. */
   node = 0;
   flagsAt = 0;
   /** The readers that `readName` and `readValue` return. */
@@ -43,7 +43,7 @@ export class StreamCursor {
   private namesAt = 0;
   private masterFields = 0;
   private entriesAt = 0;
-  /** Elements between the position of `values` and the next entry; forwards only. */
+  /** The number of elements between the position of `values` and the next entry. Used only in forward iteration. */
   private rest = 0;
 
   constructor(arena: Arena, nodes: StreamNodes, tree: OrderedTree, order: IdOrder) {
@@ -170,7 +170,7 @@ export class StreamCursor {
     }
   }
 
-  /** Reads the name of the next field; returns the reader that has it. */
+  /** Reads the name of the next field, and returns the reader whose registers contain it. */
   readName(): ElementReader {
     if ((this.flags & SAME_FIELDS) !== 0) {
       this.names.next();
@@ -181,7 +181,7 @@ export class StreamCursor {
     return this.values;
   }
 
-  /** Reads the value of the same field; returns the reader that has it. */
+  /** Reads the value of the field whose name was just read, and returns the reader whose registers contain it. */
   readValue(): ElementReader {
     this.rest--;
     this.values.next();

@@ -32,7 +32,7 @@ export const MAX_GROUP_NAME_BYTES = 0xfffffe;
 export const GROUP_LAST_ID = 2;
 export const GROUP_ENTRIES_READ = 6;
 export const GROUP_CONSUMERS = 9;
-/** While the group is being freed: the number of pending entries that are freed already. */
+/** The word that counts the pending entries that are already freed, while the group is freed incrementally. */
 const RELEASED = 10;
 export const GROUP_NAME_AT = 64;
 export const CONSUMER_SEEN_F64 = 1;
@@ -43,16 +43,17 @@ const NEVER = -1;
 const MAX_WORD = 0xffffffff;
 /** High word of the greatest int64. */
 const MAX_HIGH = 0x7fffffff;
-/** Blocks of a group or consumer besides its pending entries. */
+/** The approximate number of blocks of a group, excluding its consumers and pending entries. */
 const GROUP_EFFORT = 6;
 /**
- * A consumer with more pending entries does not move, because all of them name it and would have to change in one step.
+ * Defragmentation does not move a consumer with more pending entries than this, because every entry refers to the
+ * consumer and all would have to be updated in one step.
  */
 const MAX_PENDING_TO_MOVE = 64;
 
 /**
- * Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the
- * latch.
+ * Reads and modifies the consumer groups and consumers of a shard's streams. Groups and consumers are identified by
+ * their handles. The caller holds the latch.
  */
 export class StreamGroups {
   readonly groupTable: HashTable;
@@ -110,7 +111,7 @@ export class StreamGroups {
     });
   }
 
-  /** Allocates a block with its hash and name; the words between them are 0. */
+  /** Allocates a group or consumer block and stores its hash and name. The words between them are zeroed. */
   private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
     const length = end - start;
     const h = this.arena.allocate(nameAt + length);
@@ -140,7 +141,7 @@ export class StreamGroups {
     return this.groupTable.find(table, this.hasher.hash(buf, start, end), buf, start, end);
   }
 
-  /** Creates a group; its name must be absent. */
+  /** Creates a group and returns its handle. No group with this name may exist in `table`. */
   createGroup(table: number, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): number {
     const hash = this.hasher.hash(buf, start, end);
     const group = this.named(GROUP_NAME_AT, hash, buf, start, end);
@@ -182,7 +183,10 @@ export class StreamGroups {
     id.store(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
   }
 
-  /** Returns how many of all entries ever added the group has read, or -1n if that is unknown. */
+  /**
+   * Returns the group's entries-read counter: how many of all entries ever added the group has read, or -1n if that is
+   * unknown.
+   */
   entriesRead(group: number): bigint {
     const high = BigInt(this.word(group, GROUP_ENTRIES_READ + 1));
     return (high << 32n) + BigInt(this.word(group, GROUP_ENTRIES_READ) >>> 0);
@@ -192,7 +196,7 @@ export class StreamGroups {
     return this.word(group, GROUP_ENTRIES_READ + 1) >= 0;
   }
 
-  /** Adds one to the entries read. Beyond int64 their number becomes unknown. */
+  /** Increments the group's entries-read counter. If it overflows int64, it becomes unknown. */
   countRead(group: number): void {
     this.arena.willChange(group);
     const words = this.arena.i32[group >>> SEGMENT_SHIFT];
@@ -247,12 +251,15 @@ export class StreamGroups {
     this.pending.remove(group, this.ownerTree(entry), entry);
   }
 
-  /** Takes a pending entry from its consumer, so that others can claim it. The group must have a tree by time. */
+  /**
+   * Releases a pending entry from its consumer (XNACK), so that other consumers can claim it. The group must have a
+   * delivery time index (`openByTime`).
+   */
   nack(group: number, entry: number, times: number): void {
     this.pending.nack(group, entry, this.ownerTree(entry), times);
   }
 
-  /** Returns the root of the tree of the consumer that has a pending entry, or 0 if nobody has it. */
+  /** Returns the root of the pending entry tree of the consumer that owns `entry`, or 0 if the entry is nacked. */
   private ownerTree(entry: number): number {
     const consumer = this.pending.entries.consumerOf(entry);
     return consumer === 0 ? 0 : this.ownOf(consumer);
@@ -270,7 +277,10 @@ export class StreamGroups {
     return this.consumerTable.find(this.word(group, GROUP_CONSUMERS), hash, buf, start, end);
   }
 
-  /** Creates a consumer, last seen at `nowMs`; its name must be absent. */
+  /**
+   * Creates a consumer with the seen time `nowMs`, and returns its handle. No consumer with this name may exist in the
+   * group.
+   */
   createConsumer(group: number, buf: Buffer, start: number, end: number, nowMs: number): number {
     const hash = this.hasher.hash(buf, start, end);
     const consumer = this.named(CONSUMER_NAME_AT, hash, buf, start, end);
@@ -283,7 +293,7 @@ export class StreamGroups {
     return consumer;
   }
 
-  /** Removes a consumer and its pending entries; returns their number. */
+  /** Removes a consumer and its pending entries. Returns the number of those entries. */
   removeConsumer(group: number, consumer: number): number {
     const own = this.ownOf(consumer);
     const count = this.pending.own.count(own);

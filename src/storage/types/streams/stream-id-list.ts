@@ -1,9 +1,9 @@
-/** A list of ids that a command gathers. One object is used for many commands. */
+/** A list of stream ids that a command collects. One object is reused by many commands. */
 import type { StreamId } from './stream-id.ts';
 
 const WORDS_PER_ID = 4;
 const FIRST_CAPACITY = 64;
-/** A longer list is replaced by `clear`. */
+/** `clear` releases the array if it has grown beyond this many words. */
 const KEPT_CAPACITY = 1 << 16;
 
 /** A growing list of stream ids in private memory, stored as four words each. */

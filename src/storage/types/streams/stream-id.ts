@@ -1,6 +1,6 @@
 /**
- * Ids of stream entries: two unsigned numbers of 64 bits, milliseconds and sequence, each kept as two words of 32 bits.
- * So every id is exact, and no bigint is made for the ids that occur in practice.
+ * Stream entry ids: two unsigned 64-bit numbers, milliseconds and sequence, each stored as two 32-bit words. Every id
+ * is therefore exact, and no bigint is allocated for the ids that occur in practice.
  *
  *   in a block, four words:  | ms high | ms low | seq high | seq low |
  *   as text:                 ms-seq, decimal
@@ -23,14 +23,14 @@ const EXACT_DIGITS = 15;
 const MAX_U64 = 2n ** 64n - 1n;
 /** What strtoull accepts: blanks, a sign and digits. */
 const LENIENT = /^[\t-\r ]*([+-]?)(\d+)$/;
-/** What Redis refuses as a negative number before it calls strtoull. */
+/** Matches the strings that Redis rejects as negative numbers before it calls strtoull. */
 const NEGATIVE = /^-[1-9]\d*$/;
 const MIN_I64 = 2n ** 63n;
 const MAX_ARGUMENT_BYTES = 127;
 /** The maximum length of an id as text. */
 export const ID_TEXT_BYTES = 41;
 
-/** Results of `parse`: no id; an id; `ms-*`, an id whose sequence the server chooses. */
+/** Results of `parse`: invalid; a complete id; or `ms-*`, an id whose sequence number the server chooses. */
 export const ID_FORM = { none: 0, whole: 1, openSequence: 2 } as const;
 
 /** A mutable stream id, as four unsigned 32-bit words. Objects are reused, so `copy` an id to keep it. */
@@ -214,8 +214,8 @@ export class StreamId {
   }
 
   /**
-   * Parses everything but short numbers: the slow path of `parse`. As in Redis, a NUL byte ends the text, and numbers
-   * are what strtoull accepts.
+   * The slow path of `parse`, for all input except ids with short decimal numbers. As in Redis, a NUL byte terminates
+   * the string, and numbers have the syntax that strtoull accepts.
    */
   private parseOdd(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     if (end - start > MAX_ARGUMENT_BYTES) return ID_FORM.none;
@@ -237,8 +237,9 @@ export class StreamId {
   }
 
   /**
-   * Parses an end of an interval: an id, `(` and an id, `-` or `+`. If `isStart` is true, an id without a sequence
-   * means the first one of its millisecond. Returns an INTERVAL_END; the caller steps over an excluded id.
+   * Parses a bound of an id range: an id, `(` and an id, `-` or `+`. An id without a sequence number means the first id
+   * of its millisecond if `isStart` is true, and the last otherwise. Returns an INTERVAL_END; for an exclusive bound,
+   * the caller must increment or decrement the id.
    */
   parseEnd(buf: Buffer, start: number, end: number, isStart: boolean): number {
     if (end - start > 1 && buf[start] === OPEN) {
@@ -270,7 +271,10 @@ function lenientUnsigned(text: string): bigint {
   return NEGATIVE.test(text) && value <= MIN_I64 ? -1n : BigInt.asUintN(64, -value);
 }
 
-/** Order of blocks that begin with an id, for ordered trees with the milliseconds as key. */
+/**
+ * The tie-breaker for ordered trees whose key is the milliseconds of an id: compares the id at the start of a block
+ * with `probe`.
+ */
 export class IdOrder implements TieBreak {
   readonly probe = new StreamId();
   private readonly i32: readonly Int32Array[];
@@ -284,7 +288,7 @@ export class IdOrder implements TieBreak {
   }
 }
 
-/** The smallest and the greatest id. Nobody may change them. */
+/** The smallest and the greatest id. They are shared and must not be modified. */
 export const ZERO_ID: StreamId = new StreamId();
 export const MAX_ID: StreamId = new StreamId();
 MAX_ID.setMax();

@@ -1,7 +1,7 @@
 /**
- * How far a group is behind. Counting the entries after an id would be slow, so their number is computed from the
- * number of entries ever added, and reported only if it is certain. It is uncertain after XDEL has deleted entries
- * between others.
+ * Computes the lag of a consumer group. Counting the entries after an id would be slow, so their number is derived from
+ * the number of entries ever added, and reported only if it is certain. It is uncertain after XDEL has deleted entries
+ * from the middle of the stream.
  */
 import { StreamId } from './stream-id.ts';
 import { STREAM_FIRST_ID, STREAM_LAST_ID, STREAM_MAX_DELETED_ID, type Streams } from './stream-value.ts';
@@ -38,17 +38,18 @@ export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigin
 }
 
 /**
- * Computes a group's entries read again. Call it after the group has got everything up to `id`, wherever it was before.
+ * Recomputes a group's entries-read counter. Call it after the group's last delivered id has moved to `id`, from any
+ * previous position.
  */
 export function recount(streams: Streams, root: number, group: number, id: StreamId): void {
   const upTo = entriesUpTo(streams, root, id);
-  // It can be negative after XSETID.
+  // The computed count can be negative after XSETID; store it as unknown.
   streams.groups.setEntriesRead(group, upTo < 0n ? UNKNOWN : upTo);
 }
 
 /**
- * Counts that a group that had got everything up to `before` gets the next entry, `id`. Adds one to its entries read if
- * no entry between the two can have been deleted or trimmed; otherwise computes the number again.
+ * Updates the entries-read counter of a group whose last delivered id advances from `before` to the next entry, `id`.
+ * Increments the counter if no entry between the two can have been deleted or trimmed; otherwise recomputes it.
  */
 export function countNext(streams: Streams, root: number, group: number, before: StreamId, id: StreamId): void {
   const { groups } = streams;
@@ -58,7 +59,7 @@ export function countNext(streams: Streams, root: number, group: number, before:
   else recount(streams, root, group, id);
 }
 
-/** Returns how many entries the group has not got yet, or null if that is unknown. */
+/** Returns the number of entries that have not yet been delivered to the group, or null if that is unknown. */
 export function lagOf(streams: Streams, root: number, group: number, lastDelivered: StreamId): bigint | null {
   const length = BigInt(streams.length(root));
   if (length === 0n) return 0n;

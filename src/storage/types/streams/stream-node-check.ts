@@ -1,7 +1,7 @@
 /**
- * Checks that a compact list from a file or client has the format of a stream node (stream-node.ts), and counts its
- * entries. Refuses only what no server writes and what the code here could not read. Works on plain bytes, without an
- * arena.
+ * Validates that a compact list from a file or client has the format of a stream node (stream-node.ts), and counts its
+ * entries. It rejects only data that no server writes and that Skein could not read. It works on plain bytes, without
+ * an arena.
  */
 import { elementBytes } from '../encodings/compact-element.ts';
 import { DELETED, SAME_FIELDS } from './stream-node.ts';
@@ -9,8 +9,8 @@ import { DELETED, SAME_FIELDS } from './stream-node.ts';
 const LIST_HEADER_BYTES = 6;
 const END = 0xff;
 /**
- * Elements that the last element of an entry counts, besides names and values: flags and two differences. An entry with
- * its own names also has their number.
+ * The fixed part of the element count that ends each entry: the flags and the two id deltas. An entry with its own
+ * field names (LONG_ENTRY) also stores their number.
  */
 const SHORT_ENTRY = 3;
 const LONG_ENTRY = 4;
@@ -58,7 +58,7 @@ class NodeWalk {
   }
 }
 
-/** The numbers of entries that `count` has found. */
+/** Validates a stream node with `count`, which leaves the numbers of live and deleted entries in the fields. */
 export class NodeEntries {
   live = 0;
   deleted = 0;

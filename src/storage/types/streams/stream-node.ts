@@ -27,7 +27,10 @@ const LIST_HEADER_BYTES = 6;
 const END = 0xff;
 const MANY = 65535;
 const SLACK_BYTES = 8;
-/** A full node keeps a block that is up to a sixteenth too long. */
+/**
+ * `shrinkFull` leaves a node in its block if the unused space is at most a sixteenth (1 >> SETTLED_SHIFT) of the needed
+ * size.
+ */
 const SETTLED_SHIFT = 4;
 /** The maximum bytes that an element needs besides its data. */
 const ELEMENT_EXTRA_BYTES = 10;
@@ -41,18 +44,21 @@ const SMALL_COUNT = 127;
 export const DELETED = 1;
 export const SAME_FIELDS = 2;
 
-/** The fields and values of a new entry: argument i is buf[starts[i], ends[i]); name, value, name … from `first` on. */
+/**
+ * The command arguments that contain the fields of a new entry. Argument i is buf[starts[i], ends[i]); names and values
+ * alternate, starting at the index that is passed as `first`.
+ */
 export interface EntrySource {
   readonly buf: Buffer;
   readonly starts: Int32Array;
   readonly ends: Int32Array;
 }
 
-/** Works on any node of one arena. Its registers describe the node that was opened last. */
+/** Operates on any stream node of one arena. Its registers describe the most recently opened node. */
 export class StreamNodes extends CompactList {
   /**
-   * `openEntries` moves it to the first entry of a node. The node's master entry has `masterFields` names, from
-   * `namesAt` on.
+   * The element reader of the open node; `openEntries` positions it at the first entry. The node's master entry stores
+   * `masterFields` field names, starting at `namesAt`.
    */
   readonly reader: ElementReader;
   live = 0;
@@ -66,8 +72,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Returns the maximum bytes that an entry, even with a master entry, adds to a list. `bytes` counts its names and
-   * values.
+   * Returns an upper bound on the bytes that an entry adds to a list, including a master entry. `bytes` is the total
+   * length of its `pairs` names and values.
    */
   static entryBytes(pairs: number, bytes: number): number {
     return bytes + (pairs * 2 + FIXED_ELEMENTS) * ELEMENT_EXTRA_BYTES;
@@ -78,8 +84,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Creates a node with one entry. `bytes` counts its names and values, and `expectedBytes` is the expected length of
-   * the list.
+   * Creates a node with one entry. `bytes` is the total length of the entry's names and values, and `expectedBytes` is
+   * the expected final size of the list, which is preallocated.
    */
   begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
@@ -101,8 +107,9 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Adds an entry at the end of a node whose master entry is open, and returns the node. `bytes` counts its names and
-   * values. A new block has space for at most `maxCapacityBytes`, unless the list is longer.
+   * Appends an entry to a node whose master entry is open, and returns the node. `bytes` is the total length of the
+   * entry's names and values. If the node is reallocated, its capacity is limited to `maxCapacityBytes`, unless the
+   * list needs more.
    */
   add(
     node: number,
@@ -147,8 +154,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Makes space for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer
-   * block.
+   * Ensures space for `bytes` more bytes in the list. Returns either the same node, after calling willChange, or a copy
+   * in a larger block.
    */
   private widened(node: number, bytes: number, maxCapacityBytes: number): number {
     const arena = this.arena;
@@ -176,7 +183,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Copies a full node to a shorter block if its block is much too long and there is memory for it. Returns the node.
+   * Copies a full node to a smaller block if its block is much too large and memory is available. Returns the copy, or
+   * the same node; after a copy the caller releases the old block.
    */
   settled(node: number): number {
     const total = this.bytes(node);

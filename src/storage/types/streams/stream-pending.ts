@@ -1,11 +1,11 @@
 /**
- * Entries that a group has delivered and that are not acknowledged.
+ * The pending entries list (PEL) of a consumer group: the entries that were delivered but not yet acknowledged.
  *
- * Each entry (pending-entry.ts) is in two trees, ordered by id: that of the group (`tree`) and that of its consumer
- * (`own`); a nacked one only in the first. A third tree can have those of the group in the order of time
- * (pending-by-time.ts).
+ * Each pending entry (pending-entry.ts) is in two trees that are ordered by id: the group's tree (`tree`) and its
+ * consumer's tree (`own`). A nacked entry is only in the group's tree. An optional third tree, the delivery time index,
+ * orders the group's entries by delivery time (pending-by-time.ts).
  *
- * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED,
+ * This file owns the following words of a group's block (stream-group.ts): GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED,
  * GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -16,13 +16,13 @@ import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
 import { IdOrder, type StreamId } from './stream-id.ts';
 
 export const GROUP_PENDING = 8;
-/** The root of the tree by time, or 0 if the group has none. */
+/** The word with the root of the group's delivery time index, or 0 if the group has none. */
 export const GROUP_BY_TIME = 11;
-/** How many pending entries have no consumer. */
+/** The word with the number of nacked entries, which have no consumer. */
 export const GROUP_NACKED = 12;
-/** Number of the last XNACK. */
+/** The Float64 index of the sequence number of the group's last XNACK. */
 const GROUP_NACKS_F64 = 7;
-/** Stands for the consumer while the group is read from RDB. No consumer has this handle. */
+/** A placeholder for an entry's consumer while the group is loaded from RDB. No consumer has this handle. */
 const UNASSIGNED = -1;
 
 /** Works on the pending entries of any group of one arena. Reserve `growthBytes` before a delivery. */
@@ -73,8 +73,8 @@ export class StreamPending {
   }
 
   /**
-   * Moves the cursor of `this.tree` to the first entry from this id on, or returns false. `tree` is the root of a
-   * group's or a consumer's tree.
+   * Moves the cursor of `this.tree` to the first entry whose id is at least `id`. Returns false if there is none.
+   * `tree` is the root of a group's or a consumer's tree.
    */
   seek(tree: number, id: StreamId): boolean {
     this.order.probe.copy(id);
@@ -102,7 +102,10 @@ export class StreamPending {
     return entry;
   }
 
-  /** Adds an entry without a consumer, behind all others that have none. The group must have a tree by time. */
+  /**
+   * Adds a nacked entry (one without a consumer), ordered after all other nacked entries. The group must have a
+   * delivery time index.
+   */
   addNacked(group: number, id: StreamId, times: number): void {
     this.writeNacked(group, this.insert(group, id, id.treeKey()), times);
   }
@@ -117,8 +120,8 @@ export class StreamPending {
   }
 
   /**
-   * Delivers an entry again. `fromOwn` is the tree of its current consumer, or 0 if it has none. `toOwn` is that of the
-   * new one, `consumer`.
+   * Redelivers a pending entry to `consumer`, whose tree is `toOwn`. `fromOwn` is the tree of the entry's current
+   * consumer, or 0 if it has none.
    */
   deliver(
     group: number,
@@ -141,8 +144,8 @@ export class StreamPending {
   }
 
   /**
-   * Takes an entry from its consumer, whose tree is `own` (0 if it has no consumer). The group must have a tree by
-   * time.
+   * Releases an entry from its consumer, whose tree is `own` (0 if it has no consumer), and marks it as nacked. The
+   * group must have a delivery time index.
    */
   nack(group: number, entry: number, own: number, times: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
@@ -183,8 +186,8 @@ export class StreamPending {
   }
 
   /**
-   * Puts the copy of an entry into its consumer's tree `own` (0 if it has no consumer) and the tree by time, and frees
-   * the old block. The caller updates the group's tree.
+   * Replaces `old` with its relocated copy `entry` in the consumer's tree `own` (0 if it has no consumer) and in the
+   * delivery time index, and frees the old block. The caller updates the group's tree.
    */
   replace(group: number, own: number, old: number, entry: number): void {
     const { probe } = this.order;
@@ -224,7 +227,8 @@ export class StreamPending {
   // ---- RDB lists the entries of a group first, and their consumers later
 
   /**
-   * Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it.
+   * Adds a new pending entry without assigning a consumer. The group must not be used until `assign` or `assignNacked`
+   * has been called for the entry.
    */
   addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
     const entry = this.insert(group, id, id.treeKey());
@@ -247,30 +251,33 @@ export class StreamPending {
     this.entries.setConsumer(entry, consumer);
   }
 
-  /** Makes an unassigned entry nacked, behind all other nacked ones. The group must have a tree by time. */
+  /**
+   * Marks an unassigned entry as nacked, ordered after all other nacked entries. The group must have a delivery time
+   * index.
+   */
   assignNacked(group: number, entry: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.arena.willChange(entry);
     this.writeNacked(group, entry, this.entries.times(entry));
   }
 
-  // ---- the tree by time
+  // ---- the delivery time index
 
-  /** Returns the root of the tree by time, or 0 if the group has none. */
+  /** Returns the root of the group's delivery time index, or 0 if the group has none. */
   byTimeOf(group: number): number {
     return this.groupWord(group, GROUP_BY_TIME);
   }
 
   /**
-   * Returns the maximum bytes that `openByTime` and `more` deliveries after it may allocate for that tree, or 0 if it
-   * exists already.
+   * Returns an upper bound on the bytes that `openByTime` and `more` subsequent deliveries allocate for the delivery
+   * time index, or 0 if the index already exists.
    */
   byTimeBytes(group: number, more: number): number {
     const count = this.tree.count(this.treeOf(group));
     return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;
   }
 
-  /** Returns the root of the tree by time, and builds the tree if there is none. */
+  /** Returns the root of the group's delivery time index, and builds the index if there is none. */
   openByTime(group: number): number {
     const present = this.byTimeOf(group);
     if (present !== 0) return present;

@@ -1,6 +1,6 @@
 /**
- * Idempotent producers: which entries of a stream were added under which id of their producer, so that XADD can tell a
- * repetition.
+ * Idempotent producers: maps each producer's idempotent ids to the stream entries that were added under them, so that
+ * XADD can detect duplicates.
  *
  *   root (48 bytes)  | duration s | max ids  | table | first producer | last producer | ids | added f64 | duplicates f64 | - |
  *                      0            1          2       3                4               5     6           8                10
@@ -10,10 +10,13 @@
  *   id               | hash | bytes | previous | next | id of the entry, 4 words | the id from byte 32
  *                      0      1       2          3      4
  *
- * An id counts for `duration` seconds from the time in the id of its entry. `max ids` applies to each producer.
+ * An idempotent id expires `duration` seconds after the timestamp in its entry's stream id. `max ids` applies to each
+ * producer.
  *
- * Invariant 1: both chains are in the order of adding. A producer moves to the end of its chain with each new id.
- * Invariant 2: no producer is without an id.
+ * Invariant 1: the linked lists of producers and of ids are in insertion order. A producer moves to the end of its list
+ * with each new id.
+ *
+ * Invariant 2: every producer has at least one id.
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
@@ -27,8 +30,8 @@ import type { StreamId } from './stream-id.ts';
 /** The longest name of a producer and the longest id, in bytes. */
 export const MAX_PRODUCER_ID_BYTES = 0xfffffe;
 /**
- * What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no
- * repetitions.
+ * The values that RDB files store for a stream that never had producers: the default duration and maximum number of
+ * ids, no producers, no added ids, and no duplicates.
  */
 export const NO_PRODUCERS: readonly number[] = [100, 100, 0, 0, 0];
 /** The maximum values of the settings. */
@@ -53,10 +56,13 @@ export const NEXT_ID = 3;
 export const ID_OF_ENTRY = 4;
 export const PRODUCER_NAME_AT = 32;
 const TWO_32 = 4294967296;
-/** Expired ids that each new id frees, so that they do not pile up. */
+/** The maximum number of expired ids that are freed whenever an id is added, so that expired ids do not accumulate. */
 const FREED_PER_ID = 4;
 
-/** Works on the producers of any stream of one arena, named by their root. Reserve `growthBytes` before `add`. */
+/**
+ * Operates on the idempotent producers of any stream of one arena, identified by their root. Reserve `growthBytes`
+ * before `add`.
+ */
 export class StreamProducers {
   private readonly table: HashTable;
   private readonly arena: Arena;
@@ -94,7 +100,7 @@ export class StreamProducers {
 
   // ---- settings and counts
 
-  /** Returns the seconds for which an id counts. */
+  /** Returns the number of seconds for which an idempotent id is remembered. */
   duration(root: number): number {
     return this.word(root, PRODUCERS_DURATION);
   }
@@ -103,7 +109,10 @@ export class StreamProducers {
     return this.word(root, PRODUCERS_MAX_IDS);
   }
 
-  /** Returns how many ids were ever added, or found again. `which` is IDS_ADDED_F64 or DUPLICATES_F64. */
+  /**
+   * Returns a lifetime counter: the number of added ids (`which` is IDS_ADDED_F64) or of detected duplicates
+   * (DUPLICATES_F64).
+   */
   total(root: number, which: number): number {
     return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which];
   }
@@ -132,7 +141,7 @@ export class StreamProducers {
 
   // ---- ids
 
-  /** Returns the time in the id of the entry. */
+  /** Returns the milliseconds part of the stream id that is stored in the idempotent id's block `id`. */
   private msOf(id: number): number {
     return (this.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.word(id, ID_OF_ENTRY + 1) >>> 0);
   }
@@ -214,7 +223,10 @@ export class StreamProducers {
     this.change(root, IDS, this.word(root, IDS) + 1);
   }
 
-  /** Frees some ids that are older than `sinceMs`, those of the producers first that have been silent for longest. */
+  /**
+   * Frees up to FREED_PER_ID ids that are older than `sinceMs`, starting with the producer that has been inactive for
+   * longest.
+   */
   private freeOld(root: number, present: number, sinceMs: number): void {
     for (let left = FREED_PER_ID; left > 0; left--) {
       const producer = this.word(root, FIRST_PRODUCER);
@@ -269,7 +281,7 @@ export class StreamProducers {
     this.arena.release(producer);
   }
 
-  /** Allocates a block with its hash and name; the words between them are 0. */
+  /** Allocates a producer or id block and stores its hash and name. The words between them are zeroed. */
   private named(name: Buffer): number {
     const { arena } = this;
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);

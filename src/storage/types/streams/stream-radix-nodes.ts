@@ -1,9 +1,9 @@
 /**
- * Computes how many nodes the radix tree of Redis would have for a stream, because XINFO reports it. Its keys are the
- * 16-byte first ids of the stream's nodes.
+ * Computes how many nodes Redis's radix tree (rax) would have for a stream, because XINFO reports that number. The keys
+ * of that tree are the 16-byte first ids of the stream's nodes.
  *
- * Such a tree has a node at each branching (`partings`), one for each run of one or more bytes between two branchings,
- * and one for the end of each key.
+ * The radix tree has a node at each branch point (`branchDepths`), a node for each run of one or more bytes between two
+ * branch points, and a node for the end of each key.
  */
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import type { StreamId } from './stream-id.ts';
@@ -28,7 +28,7 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
   let next = Buffer.alloc(KEY_BYTES);
   nodes.firstId(tree.entry(), id);
   writeKey(id, last);
-  // These are the depths of the branchings on the way to the last key, and -1 for the root.
+  // The depths of the branch points on the path to the previous key, with -1 for the root.
   const partings = [-1];
   let count = 1;
   while (tree.next()) {
@@ -44,8 +44,8 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
 }
 
 /**
- * Goes back from the end of the last key to depth `shared`, where the next key branches off. Returns the number of
- * nodes on that way.
+ * Walks back from the end of the previous key to depth `shared`, where the next key branches off. Returns the number of
+ * radix tree nodes on that path.
  */
 function close(partings: number[], shared: number, end: number): number {
   let count = 0;

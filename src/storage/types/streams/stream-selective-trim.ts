@@ -1,6 +1,6 @@
 /**
- * Trims a stream entry by entry, where whole nodes cannot be freed unseen: some entries have to stay, or each deleted
- * one is reported. For XADD and XTRIM with DELREF or ACKED.
+ * Trims a stream entry by entry, for XADD and XTRIM with DELREF or ACKED. Whole nodes cannot be freed without
+ * inspecting them, because some entries must be kept, or each deleted entry must be reported.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -17,29 +17,30 @@ MAX_ID.setMax();
 export interface TrimJudge {
   /** Returns true if the entry `id` is to be deleted now. */
   takes(id: StreamId): boolean;
-  /** Returns true if the judge keeps all entries from `id` on. */
+  /** Returns true if the filter keeps all entries from `id` on. */
   keepsFrom(id: StreamId): boolean;
-  /** Returns true if the judge is certain to keep all `entries` entries with ids from `first` to `last`. */
+  /** Returns true if the filter is certain to keep all `entries` entries with ids from `first` to `last`. */
   keepsRange(first: StreamId, last: StreamId, entries: number): boolean;
 }
 
-/** Trims a stream and asks a TrimJudge about each entry. One object serves many commands. */
+/** Trims a stream and asks a TrimFilter about each entry. One object is reused by many commands. */
 export class SelectiveTrim {
-  /** The deleted entries that had an older one before them. */
+  /** The ids of the deleted entries that come after an entry that was kept, and therefore leave gaps in the stream. */
   readonly holes = new StreamIdList();
   private readonly first = new StreamId();
   private readonly last = new StreamId();
-  /** Nodes with deleted entries, and the number of these. */
+  /** The nodes in which entries were marked as deleted, and the number of marked entries in each. */
   private readonly nodes: number[] = [];
   private readonly marks: number[] = [];
 
   /**
-   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way` is one
-   * of TRIM. Stops before a node that might take the number over `limit` (0 means no limit). Returns how many were
-   * deleted.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`, except those that `filter` keeps. `strategy`
+   * is one of TRIM. Stops before a node that might raise the number of deleted entries above `limit` (0 means no
+   * limit). Returns the number of deleted entries.
    *
-   * As in Redis, the node that has more entries than are left to delete is the last one, also if the judge keeps some
-   * of them. A Redis master sends the command as it came, so its replica must stop at the same entry.
+   * As in Redis, trimming stops after the first node that has more entries than remain to be deleted, even if the
+   * filter keeps some of them. A Redis master propagates the command unchanged, so its replica must stop at the same
+   * entry.
    */
   run(
     arena: Arena,
@@ -89,10 +90,10 @@ export class SelectiveTrim {
     return deleted;
   }
 
-  /** Returns true if the judge keeps the whole node. Its master entry must be open. */
+  /** Returns true if the filter keeps the whole node. The node's master entry must be open. */
   private keepsNode(streams: Streams, node: number, judge: TrimJudge): boolean {
     const { live, deleted } = streams.nodes;
-    // Groups may still refer to deleted entries.
+    // Do not skip a node with deleted entries, because groups may still refer to those entries.
     if (deleted > 0) return false;
     streams.nodes.firstId(node, this.first);
     streams.lastIdOf(node, this.last);

@@ -37,18 +37,18 @@ export const STREAM_ENTRIES_ADDED = 12;
 export const STREAM_LENGTH_F64 = 7;
 export const STREAM_NODES = 16;
 export const STREAM_GROUPS = 17;
-/** While the stream is being freed: the number of nodes that are freed already. */
+/** The word that counts the nodes that are already freed, while the stream is freed incrementally. */
 const RELEASED = 18;
 export const STREAM_PRODUCERS = 19;
 const STREAM = 0;
-/** Encoding of a group that was removed from its stream. */
+/** The pseudo-encoding of a consumer group that was removed from its stream and is freed incrementally. */
 export const LONE_GROUP = 1;
-/** Encoding of the ids of producers, removed from their stream. */
+/** The pseudo-encoding of the idempotent producer data that was removed from its stream and is freed incrementally. */
 export const LONE_PRODUCERS = 2;
 const MAX_WORD = 0xffffffff;
 /** The maximum size of a node's list in bytes. */
 export const MAX_NODE_BYTES = 2 ** 30;
-/** The maximum bytes that are allocated in advance for a node, if the limit of its size is not smaller. */
+/** The maximum capacity that is preallocated for a node, in bytes. A smaller stream-node-max-bytes takes precedence. */
 const MAX_ADVANCE_BYTES = 4096;
 
 const ZERO_ID = new StreamId();
@@ -153,7 +153,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Returns the root of the ids of idempotent producers, or 0 if there are none. The settings of the server then apply.
+   * Returns the root of the stream's idempotent producers, or 0 if there is none. In that case the server's default
+   * idempotency settings apply.
    */
   producersOf(root: number): number {
     return this.word(root, STREAM_PRODUCERS);
@@ -179,8 +180,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Adds an entry; its id must be greater than the last one. `bytes` counts its names and values, and is at most
-   * MAX_NODE_BYTES.
+   * Appends an entry, whose id must be greater than the stream's last id. `bytes` is the total length of its names and
+   * values, and is at most MAX_NODE_BYTES.
    */
   add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
@@ -233,8 +234,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Returns true, and opens the node's master entry, if its first id is not before `id`. Redis makes such nodes. A new
-   * node for `id` would come before this one, so this one gets the entry even if it is full.
+   * Returns true, and opens the node's master entry, if the node's first id is not before `id`. Redis can create such
+   * nodes. A new node for `id` would sort before this node, so the entry must be added to this node even if it is full.
    */
   private beginsBehind(node: number, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
@@ -253,9 +254,9 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Adds a node after all others, from the bytes of a list in a file or payload, whose entries `entries` has counted.
-   * Returns false if its first id is not after that of the last node. `finishLoad` later sets the first id of the
-   * stream and checks the order of all ids.
+   * Appends a node from the listpack bytes[start, end) of a file or payload; `entries` contains its entry counts.
+   * Returns false if its first id is not after the first id of the last node. `finishLoad` later sets the first id of
+   * the stream and checks the order of all ids.
    */
   addNode(
     root: number,
@@ -332,7 +333,7 @@ export class Streams implements ValueKind {
     this.arena.release(node);
   }
 
-  /** Finds the first id again and stores it. */
+  /** Recomputes the id of the stream's first entry and stores it in the root. */
   private recordFirst(root: number): void {
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, false);
     this.setId(root, STREAM_FIRST_ID, this.cursor.next() ? this.cursor.id : ZERO_ID);
@@ -347,8 +348,9 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Deletes the oldest entries down to `maxLength`, or all before `minId`; `way` is one of TRIM. With `approximate` it
-   * deletes only whole nodes. It deletes at most `limit` entries (0 means no limit), and returns how many.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`; `strategy` is one of TRIM. With
+   * `approximate` it deletes only whole nodes. It deletes at most `limit` entries (0 means no limit), and returns how
+   * many.
    */
   trim(root: number, way: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
     const { tree, nodes } = this;
@@ -390,7 +392,7 @@ export class Streams implements ValueKind {
     return this.other.compare(id) < 0;
   }
 
-  /** Reads an id from the two differences at the position of the nodes' reader. */
+  /** Decodes an entry's id from the two deltas (relative to the node's first id) at the position of `nodes.reader`. */
   private readId(node: number, id: StreamId): void {
     const reader = this.nodes.reader;
     this.nodes.firstId(node, id);
@@ -431,8 +433,8 @@ export class Streams implements ValueKind {
   // ---- for stream-selective-trim.ts
 
   /**
-   * Corrects the counts of a node after `marked` of its entries got the flag DELETED, or frees it if no others are
-   * left.
+   * Updates the counts of a node after `marked` of its entries were flagged DELETED, or frees the node if no live
+   * entries remain.
    */
   settleMarked(root: number, node: number, marked: number): void {
     this.nodes.openMaster(node);
@@ -442,8 +444,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Updates the root after `settleMarked` has run for all nodes. `hole` is the last deleted entry that had an older one
-   * before it, or 0-0.
+   * Updates the root after `settleMarked` has run for all nodes. `hole` is the id of the last deleted entry that comes
+   * after a kept entry, or 0-0.
    */
   settleTrim(root: number, deleted: number, hole: StreamId): void {
     this.arena.willChange(root);

@@ -1,6 +1,6 @@
 /**
- * Integers of 1 to 64 bits at any bit of a byte range, most significant bit first, and what happens when a value
- * overflows. Fields of up to EXACT_BITS are numbers, longer ones bigints.
+ * The integer fields of BITFIELD: 1 to 64 bits at any bit offset of a byte range, most significant bit first, with
+ * overflow handling. Fields of up to EXACT_BITS bits are Numbers, and longer ones are bigints.
  */
 
 /** The sum of a field of this many bits and an increment below 2^EXACT_BITS is exact as a number. */
@@ -34,7 +34,7 @@ function readUnsigned(buf: Buffer, start: number, end: number, bitOffset: number
   return value;
 }
 
-/** Writes the low `bits` (1 … 53) bits of `value` (0 … 2^53-1); the bytes must be there. */
+/** Writes the low `bits` (1 … 53) bits of `value` (0 … 2^53-1). The buffer must already cover the field. */
 function writeUnsigned(buf: Buffer, start: number, bitOffset: number, bits: number, value: number): void {
   let last = bitOffset + bits - 1;
   for (let left = bits; left > 0; ) {
@@ -94,8 +94,8 @@ export function writeBigField(buf: Buffer, start: number, bitOffset: number, bit
 }
 
 /**
- * Returns what to store in the field for the exact `value`, or NaN if it overflows and must fail. `bits` must be at
- * most EXACT_BITS.
+ * Applies the overflow mode to the exact `value`. Returns the value to store in the field, or NaN if it overflows and
+ * the mode is `fail`. `bits` must be at most EXACT_BITS.
  */
 export function fitField(value: number, bits: number, signed: boolean, overflow: Overflow): number {
   const size = 2 ** bits;

@@ -1,8 +1,8 @@
 /**
- * Bitwise operations over several ranges of bytes. Shorter ranges are extended with zeros.
+ * The bitwise operations of BITOP over several byte ranges. Shorter ranges are padded with zeros.
  *
- * Works piece by piece: copies a piece of each source into aligned words that fit into the first-level cache, combines
- * them there, and copies the result out.
+ * Works in chunks: copies a chunk of each source into aligned words that fit into the L1 cache, combines them there,
+ * and copies the result out.
  */
 const PIECE_BYTES = 8192;
 const PIECE_WORDS = PIECE_BYTES >> 2;
@@ -30,7 +30,10 @@ const sum = new Int32Array(PIECE_WORDS);
 const sumBytes = Buffer.from(sum.buffer);
 const next = new Int32Array(PIECE_WORDS);
 const nextBytes = Buffer.from(next.buffer);
-/** Bits that several sources have (one), or the union of the other sources (diff, diff1, andor). */
+/**
+ * The second accumulator: the bits that are set in more than one source (`one`), or the union of all sources except the
+ * first (`diff`, `diff1`, `andor`).
+ */
 const other = new Int32Array(PIECE_WORDS);
 
 /** Ranges of bytes in buffers: elements 0 … `count` - 1 of the arrays. */
@@ -68,7 +71,7 @@ function load(target: Buffer, sources: ByteRanges, i: number, at: number, length
   if (there < length) target.fill(0, there, length);
 }
 
-/** Combines `next` with the state. */
+/** Combines the first `count` words of `next` into the accumulators `sum` and `other`. */
 function combine(operation: BitOperation, count: number): void {
   if (operation === and) for (let i = 0; i < count; i++) sum[i] &= next[i];
   else if (operation === or) for (let i = 0; i < count; i++) sum[i] |= next[i];
@@ -81,7 +84,7 @@ function combine(operation: BitOperation, count: number): void {
   } else for (let i = 0; i < count; i++) other[i] |= next[i];
 }
 
-/** Runs the last step, after all sources are combined. */
+/** Computes the result of the operation in `sum`, after all sources are combined. */
 function finish(operation: BitOperation, count: number): void {
   if (operation === not) for (let i = 0; i < count; i++) sum[i] = ~sum[i];
   else if (operation === diff || operation === one) for (let i = 0; i < count; i++) sum[i] &= ~other[i];

@@ -87,7 +87,7 @@ function firstOther(buf: Buffer, start: number, end: number, skipped: number): n
  */
 export function findBit(buf: Buffer, start: number, firstBit: number, lastBit: number, bit: number): number {
   if (firstBit > lastBit) return -1;
-  // A clear bit is a set bit of the complement.
+  // To find a clear bit, search for a set bit in the complement.
   const flip = bit === 1 ? 0 : 0xff;
   const first = start + Math.floor(firstBit / 8);
   const last = start + Math.floor(lastBit / 8);

@@ -1,6 +1,7 @@
 /**
- * XXH3 with 64 bits and seed 0, the digest of DIGEST and IFDEQ. Clients compute it, too, so every bit counts. Up to 240
- * bytes and the last steps are computed in bigints. Longer input runs through eight 64-bit sums, kept as 32-bit halves.
+ * XXH3-64 with seed 0, the digest of DIGEST and IFDEQ. Clients also compute it, so it must match the reference bit for
+ * bit. Inputs of up to 240 bytes, and the final mixing, use bigints. Longer inputs use eight 64-bit accumulators,
+ * stored as 32-bit halves.
  */
 
 const MASK = (1n << 64n) - 1n;
@@ -32,7 +33,7 @@ const SECRET_VIEW = new DataView(SECRET.buffer, SECRET.byteOffset, SECRET.length
 /** Returns the 64-bit word at a byte of the secret. */
 const secret = (at: number): bigint => SECRET_VIEW.getBigUint64(at, true);
 
-/** Folds the halves of the 128-bit product into one. */
+/** Returns the XOR of the high and low halves of the 128-bit product (XXH3_mul128_fold64). */
 function foldedProduct(a: bigint, b: bigint): bigint {
   const product = a * b;
   return (product & MASK) ^ (product >> 64n);
@@ -43,7 +44,7 @@ function avalanche(hash: bigint): bigint {
   return mixed ^ (mixed >> 32n);
 }
 
-/** Runs the last step of XXH64, for up to three bytes. */
+/** The final mix of XXH64 (XXH64_avalanche), which XXH3 uses for inputs of up to three bytes. */
 function oldAvalanche(hash: bigint): bigint {
   let mixed = ((hash ^ (hash >> 33n)) * PRIME64_2) & MASK;
   mixed = ((mixed ^ (mixed >> 29n)) * PRIME64_3) & MASK;
@@ -105,7 +106,7 @@ function hashShort(view: DataView): bigint {
 // ---- more than 240 bytes
 
 const SECRET_WORDS = new Int32Array(SECRET.length);
-/** The word at each byte of the secret. */
+/** Precompute the 32-bit word that starts at each byte offset of the secret. */
 for (let at = 0; at + 4 <= SECRET.length; at++) SECRET_WORDS[at] = SECRET.readInt32LE(at);
 
 const START_LOW = Int32Array.of(
@@ -114,7 +115,7 @@ const START_LOW = Int32Array.of(
 );
 const START_HIGH = Int32Array.of(0, 0x9e3779b1, 0xc2b2ae3d, 0x165667b1, 0x85ebca77, 0, 0x27d4eb2f, 0);
 
-/** The sums, as 32-bit halves. */
+/** The eight accumulators, as 32-bit halves. */
 const low = new Int32Array(8);
 const high = new Int32Array(8);
 
@@ -148,7 +149,7 @@ function addStripe(view: DataView, at: number, key: number): void {
   }
 }
 
-/** Scrambles the sums at the end of a block. */
+/** Scrambles the accumulators at the end of a block. */
 function scramble(): void {
   for (let i = 0, key = BLOCK_KEY; i < 8; i++, key += 8) {
     const mixedLow = low[i] ^ (high[i] >>> 15) ^ SECRET_WORDS[key];
