@@ -1,18 +1,21 @@
-/** Formats the evidence for an operator. */
+/** Formats the measurements of an interval (`Evidence`) as text for an operator. */
 import type { Evidence } from './evidence.ts';
 import type { KeyShare } from './hot-key-shares.ts';
 
 const MAX_KEY_BYTES = 100;
-/** A key with a smaller share may lead the ranking by chance. */
+/** A key with a smaller share of the network traffic is not reported, because it may rank first by chance. */
 const MIN_KEY_SHARE = 0.05;
 
-/** Formats a share without its sign, in whole percent. */
+/** Formats the absolute value of a fraction as a whole percentage, such as "42 %". */
 export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
 
 /** Formats a number as an integer with thousands separators. */
 export const integer = (number: number) => Math.round(number).toLocaleString('en');
 
-/** Describes a key's load. Clients choose the name, so it is shortened, and escaped to be safe on a terminal. */
+/**
+ * Describes a key's share of the load. Clients choose key names, so the name is truncated, and escaped to be safe on a
+ * terminal.
+ */
 export function keyText({ key, cpu, net }: KeyShare): string {
   const escaped = key
     .slice(0, MAX_KEY_BYTES)
@@ -26,7 +29,7 @@ function keysText({ keys }: Evidence): string {
   return keys.length > 0 && keys[0].net >= MIN_KEY_SHARE ? keyText(keys[0]) : 'none stands out';
 }
 
-/** Returns one line for each resource, so that the reader can judge a close case. */
+/** Returns one line of measurements per resource, so that an operator can judge a borderline diagnosis. */
 export function evidenceLines(seen: Evidence): string[] {
   const [slow] = seen.slowCalls;
   const waits = Object.entries(seen.diskWaits).filter(([, share]) => share >= 0.01);

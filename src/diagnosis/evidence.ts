@@ -1,12 +1,12 @@
-/** Computes what a server did between two samples of its cumulative statistics. */
+/** One sample of a server's cumulative statistics. `evidenceBetween` computes rates and shares from two samples. */
 import { type HotKeysSession, type KeyShare, keySharesBetween } from './hot-key-shares.ts';
 
 export interface ServerSample {
   /** The fields of INFO: the default sections, `commandstats`, `shards` and `load`. */
   readonly info: ReadonlyMap<string, string>;
-  /** Null if there is no HOTKEYS session, or if the observer did not read it. */
+  /** The parsed reply of HOTKEYS GET. Null if there is no HOTKEYS session, or if the sampling tool did not read it. */
   readonly hotKeys: HotKeysSession | null;
-  /** The number of connected clients, without the observer's connections. */
+  /** The number of connected clients, excluding the sampling tool's own connections. */
   readonly clients: number;
 }
 
@@ -14,32 +14,32 @@ export interface ServerSample {
 interface SlowCalls {
   readonly name: string;
   readonly calls: number;
-  /** The share of the command's calls that were slow. */
+  /** The fraction of the command's calls that were slow. */
   readonly share: number;
-  /** The mean number of workers that ran such a call. */
+  /** The total duration of the slow calls divided by the interval's length: 1 means one fully occupied worker. */
   readonly load: number;
 }
 
-/** Counts and means of an interval. Shares go from 0 to 1. */
+/** The counts and averages measured over one interval. Shares are fractions from 0 to 1. */
 export interface Evidence {
   readonly seconds: number;
   readonly clients: number;
-  /** The number of commands, without housekeeping. */
+  /** The number of executed commands, excluding those that match HOUSEKEEPING. */
   readonly commands: number;
-  /** Commands per read from a socket. */
+  /** The average pipeline depth: commands per socket read, at least 1. */
   readonly pipeline: number;
   /** The number of changes to the data. */
   readonly changes: number;
   readonly maxWorkers: number;
-  /** The shares of the time in which the event loops were busy: their sum, and the highest one. */
+  /** The event loop utilization of the workers (0 to 1 each): the sum over all workers, and the maximum. */
   readonly busyWorkers: number;
   readonly busiestWorker: number;
   /** The cores that the server used, and the idle cores that it could also have used. */
   readonly serverCores: number;
   readonly freeCores: number;
-  /** The share of the workers' busy time in which they spun for latches. */
+  /** The share of the workers' busy time that was spent spinning on latches. */
   readonly spinning: number;
-  /** The share of the clients' time in which their command was parked behind a busy latch. */
+  /** The share of the clients' time during which their command was parked, waiting for a contended latch. */
   readonly parked: number;
   readonly commandsPerHold: number;
   readonly shards: number;
@@ -47,17 +47,20 @@ export interface Evidence {
   readonly hottestShard: number;
   readonly hottestShare: number;
   readonly hottestBusy: number;
-  /** The hottest keys, or null if keys were not tracked. */
+  /** The hottest keys, or null if no HOTKEYS session tracked keys. */
   readonly keys: readonly KeyShare[] | null;
   /** Sorted by load, highest first. */
   readonly slowCalls: readonly SlowCalls[];
-  /** The seconds of waiting per second, by the cause in INFO's `disk_wait_<cause>`. */
+  /**
+   * The seconds spent waiting for the disk per second of the interval, keyed by the cause in INFO's
+   * `disk_wait_<cause>`.
+   */
   readonly diskWaits: Readonly<Record<string, number>>;
   readonly oomErrors: number;
   readonly evictedKeys: number;
   /** The writes that waited because a snapshot had reached its memory limit. */
   readonly throttledWrites: number;
-  /** The reasons of INFO health at the end of the interval, each with its text. */
+  /** Maps each not-ready reason that INFO health reported at the end of the interval to its message. */
   readonly notReady: Readonly<Record<string, string>>;
   readonly isPaused: boolean;
 }
@@ -65,13 +68,16 @@ export interface Evidence {
 /** Matches the commands, and their subcommands, that monitoring tools, replicas and new connections send. */
 export const HOUSEKEEPING =
   /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|role|dbsize)(\||$)/;
-/** The observer itself calls a housekeeping command at most this often in an interval. */
+/** The sampling tool itself calls each housekeeping command at most this many times per interval. */
 const OBSERVER_CALLS = 2;
 
 const sumOf = (numbers: number[]) => numbers.reduce((sum, number) => sum + number, 0);
 const shareOf = (part: number, whole: number) => (whole > 0 ? Math.min(1, part / whole) : 0);
 
-/** Returns the number in a field, or in one part of a field such as `calls=3,usec=9`. A missing number is 0. */
+/**
+ * Returns the numeric value of an INFO field, or of the subfield `part` in a value such as `calls=3,usec=9`. Returns 0
+ * if it is missing.
+ */
 function numberOf({ info }: ServerSample, field: string, part?: string): number {
   const text = info.get(field) ?? '';
   return Number(part === undefined ? text : new RegExp(`(?:^|,)${part}=([^,]*)`).exec(text)?.[1]) || 0;
@@ -92,7 +98,7 @@ class Interval {
     return numberOf(this.after, field, part) - numberOf(this.before, field, part);
   }
 
-  /** Returns the first group of `pattern` for each field name that matches. */
+  /** Returns the first capture group of `pattern` for each INFO field name that matches. */
   names(pattern: RegExp): string[] {
     return [...this.after.info.keys()].flatMap((field) => pattern.exec(field)?.[1] ?? []);
   }
@@ -120,7 +126,7 @@ function cpuEvidence(interval: Interval) {
   const { after, micros } = interval;
   const busy = interval.names(/^(worker\d+_busy_usec)$/).map((field) => shareOf(interval.delta(field), micros));
   const serverCores = (1e6 * (interval.delta('used_cpu_sys') + interval.delta('used_cpu_user'))) / micros;
-  // Some sandboxes do not count the CPU time of the machine.
+  // Some sandboxes do not report machine-wide CPU time, so the number of idle cores is unknown.
   const isCounted = interval.delta('machine_cpu_ms', 'total') > 0;
   const idleCores = isCounted ? (1000 * interval.delta('machine_cpu_ms', 'idle')) / micros : Infinity;
   return {
@@ -146,7 +152,7 @@ function shardEvidence(interval: Interval, clients: number) {
   };
 }
 
-/** Includes the running waits, because a disk that hangs finishes no wait. */
+/** Returns the disk wait time per cause. Includes waits still in progress, because no wait completes on a hung disk. */
 function diskWaits(interval: Interval): Evidence['diskWaits'] {
   const waits = interval.names(/^disk_wait_(.+)/).map((cause) => {
     const ms = sumOf(['total_ms', 'current_ms'].map((part) => interval.delta(`disk_wait_${cause}`, part)));
@@ -155,7 +161,10 @@ function diskWaits(interval: Interval): Evidence['diskWaits'] {
   return Object.fromEntries(waits);
 }
 
-/** Returns null if the samples cannot be compared: after a restart or CONFIG RESETSTAT, or without INFO load. */
+/**
+ * Computes the measurements of the interval between two samples. Returns null if the samples are not comparable: after
+ * a restart or CONFIG RESETSTAT, or if the INFO section `load` is missing.
+ */
 export function evidenceBetween(before: ServerSample, after: ServerSample): Evidence | null {
   const interval = new Interval(before, after);
   const { info } = after;

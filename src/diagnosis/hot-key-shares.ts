@@ -1,21 +1,24 @@
 /** Derives each hot key's share of the load from replies of HOTKEYS GET. */
 
-/** One metric of a HOTKEYS session. The keys' sums are scaled by the sample ratio, so they compare with `total`. */
+/**
+ * The top keys by one metric of a HOTKEYS session. The per-key `sums` are multiplied by the sample ratio, so that they
+ * are comparable with `total`.
+ */
 interface Ranking {
   readonly total: number;
   readonly sums: ReadonlyMap<string, number>;
 }
 
 export interface HotKeysSession {
-  /** The Unix time of HOTKEYS START, which identifies the session. */
+  /** The Unix time in ms of HOTKEYS START, which identifies the session. */
   readonly startMs: number;
   readonly isActive: boolean;
-  /** A metric that the session does not track is null. */
+  /** The rankings by CPU time and by network bytes. Each is null if the session does not track that metric. */
   readonly cpu: Ranking | null;
   readonly net: Ranking | null;
 }
 
-/** A key in latin1, with its shares (0 to 1) of the CPU time and the network traffic of all commands. */
+/** A key name (latin1), and its shares (0 to 1) of the CPU time and the network traffic of all commands. */
 export interface KeyShare {
   readonly key: string;
   readonly cpu: number;
@@ -45,7 +48,7 @@ export function parseHotKeys(reply: unknown): HotKeysSession | null {
   };
 }
 
-/** Returns an upper bound for the sum of a key, which is exact if the ranking lists the key. */
+/** Returns a key's sum if the ranking lists the key, and otherwise an upper bound for that sum. */
 function maxSum({ total, sums }: Ranking, key: string): number {
   const unlisted = [...sums.values()].reduce((rest, sum) => rest - sum, total);
   return sums.get(key) ?? Math.max(0, Math.min(unlisted, ...sums.values()));
@@ -72,6 +75,7 @@ export function keySharesBetween(before: HotKeysSession | null, after: HotKeysSe
     const net = shareBetween(baseline?.net ?? null, after.net, key);
     return { key, cpu: cpu ?? net ?? 0, net: net ?? cpu ?? 0 };
   });
-  // The product ranks a key low if it has only one large value, or one call that the scheduler interrupted.
+  // Sort by the product of both shares. This demotes a key that scores in only one metric, because of a single large
+  // value or a single call that the OS scheduler preempted.
   return shares.sort((a, b) => b.cpu * b.net - a.cpu * a.net);
 }

@@ -1,4 +1,4 @@
-/** Names what limits a server. docs/guide/tuning.md lists the rules and their thresholds. */
+/** Identifies a server's bottleneck. docs/guide/tuning.md lists the rules and their thresholds. */
 import { type Evidence, evidenceBetween, type ServerSample } from './evidence.ts';
 import { evidenceLines, integer, keyText, percent } from './evidence-text.ts';
 
@@ -24,41 +24,67 @@ export interface Diagnosis extends Limit {
   readonly evidence: readonly string[];
 }
 
-/** A thread that is busy for this share of the time can do no more. */
+/** A thread whose utilization reaches this value is saturated. */
 export const SATURATED = 0.9;
-/** The server asks for another worker at this busy share, and needs this much of a free core to add one. */
+/**
+ * The server's own scaling thresholds: it adds a worker at a utilization of BUSY_WORKER, if FREE_CORE of a core is
+ * idle.
+ */
 const BUSY_WORKER = 0.8;
 const FREE_CORE = 0.75;
-/** The machine is full if fewer cores than this are free. */
+/** The machine's CPUs count as fully used if fewer cores than this are idle. */
 const FULL_MACHINE_CORES = 0.1;
-/** Workers that get less CPU time per busy time are waiting for the scheduler. */
+/** Workers whose ratio of CPU time to busy time is below this value are waiting for the OS scheduler. */
 const STARVED = 0.7;
-/** Health checks alone stay below this number of commands per second. */
+/** A server counts as idle below this many commands per second, a rate that health checks alone do not reach. */
 const IDLE_RATE = 10;
-/** The share of the time from which clients' waits for the disk are the limit. */
+/** The disk is the bottleneck if clients wait for it for at least this share of the time. */
 const DISK_WAITING = 0.5;
-/** Events per change to the data from which memory is the limit. */
+/**
+ * Memory is the bottleneck above these rates per change to the data: of OOM errors or throttled writes, and of
+ * evictions.
+ */
 const REFUSED_WRITES = 0.01;
 const EVICTIONS = 0.1;
-/** Slow calls must take this share of the workers' busy time. The bounds are shares of one worker's time. */
+/**
+ * A slow command is the bottleneck if its slow calls take `share` of the workers' total busy time. That threshold is
+ * clamped between `min` and `max` of one worker's time.
+ */
 const SLOW = { share: 0.25, min: 0.1, max: 0.4 };
-/** Writes that are spread evenly over the shards lose less than this to latches. */
+/**
+ * The thresholds for latch contention (see `Evidence.spinning` and `parked`). Writes that are spread evenly over the
+ * shards stay below them.
+ */
 const SPINNING = 0.15;
 const PARKED = 0.4;
-/** A shard stands out with this share of the command time, or with this multiple of an even share. */
+/**
+ * A shard counts as hot if it accounts for HOT_SHARE of the command time, or for HOT_FACTOR times the average share.
+ */
 const HOT_SHARE = 0.75;
 const HOT_FACTOR = 4;
-/** The busy share of a hot shard. Its worker also needs time to parse commands and to send replies. */
+/**
+ * The minimum utilization of a hot shard. It is well below 1 because the worker also spends time parsing commands and
+ * sending replies.
+ */
 const HOT_BUSY = 0.25;
-/** With fewer changes per command, most commands share the latch, so only lost time shows that a shard is a limit. */
+/**
+ * The minimum number of changes per command for a busy shard to count as a bottleneck. Below it, most commands take the
+ * latch in shared mode, so only measured latch contention indicates a bottleneck.
+ */
 const HOT_WRITES = 0.25;
-/** A hot key explains a hot shard if its larger and its smaller share reach these parts of the shard's share. */
+/**
+ * A hot shard is attributed to a key if the larger and the smaller of the key's two shares (CPU, network) reach these
+ * fractions of the shard's share of the command time.
+ */
 const HOT_KEY = { larger: 0.5, smaller: 0.05 };
 
 const PIPELINES = 'Send pipelines: they share the system calls, which cost more than the commands.';
 const FASTER_DISK = 'Put the data on a faster disk, or stop other programs that use this one.';
 
-/** The diagnosis of a server that answers BUSY. It needs no samples, because such a server also refuses INFO. */
+/**
+ * The diagnosis for a server that replies BUSY. It is a constant, because such a server also rejects INFO and cannot be
+ * sampled.
+ */
 export const BUSY_SCRIPT: Diagnosis = {
   kind: 'slow-command',
   headline: HEADLINES['slow-command'],
@@ -70,7 +96,9 @@ export const BUSY_SCRIPT: Diagnosis = {
 const hasPipelines = ({ pipeline }: Evidence) => pipeline >= 2;
 const timeShare = (share: number) => `${percent(Math.min(1, share))} of the time`;
 
-/** Finds the states in which the server refuses or suspends commands. */
+/**
+ * Detects the states in which the server rejects or suspends commands: a disk error, a busy script, or CLIENT PAUSE.
+ */
 function outage({ notReady, isPaused }: Evidence): Limit | null {
   const diskError = notReady['disk-full'] ?? notReady['disk-failed'] ?? notReady['save-failed'];
   if (diskError !== undefined)
@@ -98,9 +126,11 @@ function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit |
 }
 
 function disk(seen: Evidence, generatorBusy: number): Limit | null {
-  // Syncs follow each other as long as anybody writes, so beside saturated workers or clients they prove nothing.
+  // Under any write load, fsyncs run back to back. So disk waits do not indicate a disk bottleneck if the workers or
+  // the load generator are saturated.
   if (seen.serverCores >= SATURATED * seen.maxWorkers || generatorBusy > SATURATED) return null;
-  // No client waits for the cause `fsync`. Workers write in parallel, so the cause `write` is a sum over them.
+  // Exclude the cause `fsync`, for which no client waits. The cause `write` is summed over workers that write in
+  // parallel, so average it.
   const { fsync = 0, write = 0, ...others } = seen.diskWaits;
   const waits = Object.entries({ ...others, write: write / Math.max(1, seen.busyWorkers) });
   const [cause, share] = waits.sort(([, a], [, b]) => b - a)[0];
@@ -118,8 +148,8 @@ function disk(seen: Evidence, generatorBusy: number): Limit | null {
 
 function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence): Limit | null {
   const minLoad = Math.min(SLOW.max, Math.max(SLOW.min, SLOW.share * busyWorkers));
-  // Any call is slow if the scheduler interrupts it. So the time without a core does not count against a command whose
-  // calls are mostly fast.
+  // Any call becomes slow if the OS scheduler preempts it. So for a command whose calls are mostly fast, subtract the
+  // time that the workers spent off CPU.
   const offCpu = Math.max(0, busyWorkers - serverCores);
   const slow = slowCalls.find(({ load, share }) => load - (share >= 0.5 ? 0 : offCpu) >= minLoad);
   if (slow === undefined) return null;
@@ -135,7 +165,10 @@ function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence)
   };
 }
 
-/** A command counts in the statistics only when it ends, so a running command shows only in INFO health. */
+/**
+ * Detects a command that is still running. Only INFO health shows it, because a command is counted in the statistics
+ * when it completes.
+ */
 function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   if (stuck === undefined) return null;
   return { kind: 'slow-command', reason: stuck, nextStep: 'Read the log, and SLOWLOG GET once the command has ended.' };
@@ -149,7 +182,8 @@ function hotSpot(seen: Evidence): Limit | null {
   );
   const standsOut = shards > 1 ? hottestShare >= Math.min(HOT_SHARE, HOT_FACTOR / shards) : key !== undefined;
   const isBusy = hottestBusy >= (seen.busiestWorker >= BUSY_WORKER ? HOT_BUSY : 2 * HOT_BUSY);
-  // If all its clients are at one worker, a hot shard has no collisions, and still other cores cannot help.
+  // If one worker serves all clients of a hot shard, there is no latch contention. The shard's writes are still
+  // serialized, so more cores would not help.
   const isSerial = standsOut && isBusy && changes >= HOT_WRITES * seen.commands;
   const losesTime = seen.busiestWorker >= HOT_BUSY && (seen.spinning >= SPINNING || seen.parked >= PARKED);
   if (changes === 0 || !(losesTime || isSerial)) return null;
@@ -214,7 +248,7 @@ function cores(seen: Evidence): Limit | null {
       reason: `The server competed for the CPU, and got ${serverCores.toFixed(1)} cores.`,
       nextStep: "Stop other programs on this machine, raise the container's CPU limit, or add cores.",
     };
-  // One worker serves a connection, however many cores there are.
+  // A connection is served by a single worker, so more cores cannot help a single client.
   if (seen.clients === 1 || !hasBusyWorker) return null;
   const hasFreeCore = freeCores >= FREE_CORE;
   if (hasFreeCore && busyWorkers < BUSY_WORKER * seen.maxWorkers) return null;
@@ -239,7 +273,10 @@ function clients(seen: Evidence): Limit {
   };
 }
 
-/** Causes come before their symptoms: a slow command also makes a shard hot, and a hot shard also uses CPU. */
+/**
+ * The rules in priority order, causes before their symptoms: a slow command also makes a shard hot, and a hot shard
+ * also consumes CPU.
+ */
 const RULES = [outage, outOfMemory, disk, slowCommand, stuckCommand, hotSpot, evictions, busyGenerator, idle, cores];
 
 /** Returns the result of the first rule that applies. See `diagnose` for `generatorBusy`. */
@@ -252,8 +289,9 @@ export function limitOf(seen: Evidence, generatorBusy: number): Limit {
 }
 
 /**
- * Returns what limited a server between two samples, or null if the samples cannot be compared. A caller that generates
- * the load passes `generatorBusy`, the share of the time in which its busiest thread did not wait for the server.
+ * Returns the server's bottleneck in the interval between two samples, or null if the samples are not comparable. A
+ * caller that generates the load passes `generatorBusy`, the share of the time in which its busiest thread was not
+ * waiting for the server.
  */
 export function diagnose(before: ServerSample, after: ServerSample, generatorBusy = 0): Diagnosis | null {
   const seen = evidenceBetween(before, after);

@@ -1,6 +1,6 @@
 /**
- * Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server
- * goes on.
+ * Handles exceptions in the acceptor's handlers for client commands. If a handler that changes no data throws, the
+ * client receives an error reply and the server keeps running.
  */
 
 import { exceptionError, exceptionLogText } from '../../engine/api/errors.ts';
@@ -9,7 +9,10 @@ import { ServerEndedError } from '../../env/host.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { FromWorker } from '../threads/thread-messages.ts';
 
-/** `reload` is missing because it replaces the data, and `shutdown` because half a shutdown cannot serve. */
+/**
+ * The core requests whose failure is recoverable. `reload` is excluded because it replaces the data, and `shutdown`
+ * because a partially stopped server cannot serve clients.
+ */
 const CORE_REQUESTS = [
   'shuffle-clients',
   'pause',
@@ -24,26 +27,27 @@ const CORE_REQUESTS = [
 type Request = AcceptorRequest & Asker;
 
 /**
- * The kinds of requests whose handlers may fail, each with a function that returns how many replies the client expects.
+ * Maps each kind of request whose handler may throw to a function that returns the number of replies that the client
+ * expects.
  */
 export type RecoverableRequests = {
   readonly [Kind in Request['kind']]?: (request: Extract<Request, { kind: Kind }>) => number;
 };
 
-/** Most requests have a single reply. */
+/** The `RecoverableRequests` entry for a request with a single reply, which is the usual case. */
 export const oneReply = (): number => 1;
 
 export interface FailureDeps {
-  /** Returns true if the acceptor holds a latch, which means that the handler has failed in the middle of a change. */
+  /** Returns true if the acceptor holds a latch, which means that the handler failed in the middle of a change. */
   holdsLatch(): boolean;
   warn(text: string): void;
-  /** Sends a reply (RESP in latin1) to the client that has asked. */
+  /** Sends a reply (RESP in latin1) to the client that issued the request. */
   answer(request: Request, reply: string): void;
 }
 
 /**
- * Returns `handlers`, with those of CORE_REQUESTS and `further` wrapped so that an exception becomes an error reply.
- * These handlers must answer as their last step, or their client would get two replies.
+ * Returns a copy of `handlers` in which the handlers of CORE_REQUESTS and `further` convert an exception into an error
+ * reply. Such a handler must send its reply as its last step, or the client could receive two replies.
  */
 export function answeringFailures(
   handlers: MessageHandlers<FromWorker>,

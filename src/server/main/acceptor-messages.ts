@@ -1,4 +1,4 @@
-/** What the acceptor does for workers: a handler for each message of `FromWorker`. */
+/** The acceptor's handlers for the messages from workers (`FromWorker`). */
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { failed } from '../../config/settings-config.ts';
@@ -15,7 +15,7 @@ import { CANNOT_LOAD } from './startup.ts';
 
 const ignore = awaitedElsewhere;
 
-/** Returns the handlers by the kind of message. Those that answer a client do so with RESP text. */
+/** Returns the handlers, keyed by message kind. Handlers that reply to a client pass the reply as a RESP string. */
 export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker> {
   const { startup, log, clientPause, shutdown, saving, supervisor } = acceptor;
   const answer =
@@ -53,7 +53,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       answer(message)('+OK\r\n');
     },
     reload: async (message) => answer(message)(await reload(acceptor, message.loadsAof)),
-    // These are answers, which the acceptor awaits with Supervisor.next.
+    // These messages are responses, which the acceptor awaits with Supervisor.next, so they need no handler.
     ready: ignore,
     scanned: ignore,
     replayed: ignore,
@@ -77,19 +77,19 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   });
 }
 
-/** Listens as the settings say. Returns the reply of CONFIG SET. */
+/** Opens and closes listening sockets to match the current settings. Returns the RESP reply for CONFIG SET. */
 async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
   const failure = await listeners.follow();
   if (failure === null) for (const part of featureParts) await part.afterListen?.();
   return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
 }
 
-/** Runs DEBUG RELOAD or LOADAOF: drops the data and loads it again. Returns the reply. */
+/** Runs DEBUG RELOAD or DEBUG LOADAOF: discards the data in memory and loads it again. Returns the RESP reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
   if (acceptor.dataKeeper !== undefined) return `-${acceptor.dataKeeper.reloadError}\r\n`;
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
-  // The final snapshot would have only the keys that are loaded by then.
+  // Reject a reload during shutdown: the final snapshot would contain only the keys loaded so far.
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({
     supervisor,

@@ -1,4 +1,7 @@
-/** The periodic tasks of the acceptor, which run once in the process. To add one, add it to the list. */
+/**
+ * The periodic tasks of the acceptor, that is, those that exist once per process. New tasks are added to the list
+ * below.
+ */
 
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -11,7 +14,7 @@ import type { Acceptor } from './acceptor.ts';
 import { dialectWarnings } from './dialect-warnings.ts';
 import { SlowDiskReport } from './slow-disk-report.ts';
 
-/** Returns a new list of the tasks. It does not schedule them. */
+/** Creates the list of the acceptor's periodic tasks. The caller schedules them. */
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
   const { access, counters, samples, shutdown, saving, freePages, journalThreads, latchHolds, log, settings } =
     acceptor;

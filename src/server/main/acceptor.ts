@@ -1,6 +1,6 @@
 /**
- * The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the
- * workers.
+ * The acceptor (main thread): allocates the shared memory, starts the other threads, loads the data, and distributes
+ * connections to the workers.
  */
 
 import { unlinkSync } from 'node:fs';
@@ -73,12 +73,15 @@ import { startSummary } from './start-summary.ts';
 import { CANNOT_LOAD, portAdvice, Startup } from './startup.ts';
 import { WorkerPool } from './worker-pool.ts';
 
-/** Clients wait this long for the data before they get LOADING. */
+/**
+ * At startup, new connections are queued for up to this long while the data loads. After that they are served, and
+ * receive LOADING errors.
+ */
 const TIMEOUT_MS = 150;
 
 /**
- * Holds all parts of the main thread. The constructor opens the data directory and creates the shared memory; `run`
- * starts the server.
+ * Owns all components of the main thread. The constructor opens the data directory and allocates the shared memory;
+ * `run` starts the server.
  */
 export class Acceptor {
   readonly host: Host;
@@ -90,7 +93,7 @@ export class Acceptor {
   readonly memory: ProcessMemory;
   readonly access: ShardAccess;
   readonly counters: ServerCounters;
-  /** The client records of all workers, for reading and for CLIENT KILL's mark. */
+  /** The client records of all workers. The acceptor only reads them and sets the CLIENT KILL flag. */
   readonly clientRecords: ClientRecords;
   readonly runningScripts: RunningScripts;
   readonly samples: ServerSamples;
@@ -114,19 +117,22 @@ export class Acceptor {
   readonly listeners: TcpListeners;
   readonly stream: StreamLog;
   readonly features: MainFeatures = {};
-  /** The parts of the features that are on. */
+  /** The main-thread components of the enabled features. */
   readonly featureParts: MainPart[] = [];
   readonly commands: CommandTable;
   readonly users: Users;
-  /** The shared state of saving, indexed by SAVE. */
+  /** The snapshot state in shared memory, indexed by the SAVE constants. */
   readonly saves: Float64Array;
-  /** The highest thread number, that of the journal thread. */
+  /** The highest thread number, which belongs to the journal thread. */
   private readonly threads: number;
   private readonly startedMs: number;
-  /** See ThreadStart. It is set at the start. */
+  /** See ThreadStart.usesUring. Set by `run`. */
   private usesUring = false;
 
-  /** The workers in `workerLinks` are already loading their modules, and wait for their memory. */
+  /**
+   * The worker threads in `workerLinks` have already been spawned: they load their modules, then wait for the shared
+   * memory.
+   */
   constructor({ loaded, commands, starts, unused }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
     this.host = host;
     this.startedMs = host.clock.monotonicMs();
@@ -142,7 +148,8 @@ export class Acceptor {
     const dataMode: DataMode = Object.assign({}, ...starts.map((start) => start.dataMode));
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host, dataMode));
     const wanted = settings.number('shards');
-    // A default, such as the library's single shard, applies only to a new data set.
+    // Only an explicitly configured shard count is enforced on an existing data set. A default, such as the library's
+    // single shard, applies only to a new data set.
     const insists = wanted !== 0 && loaded.mentioned.has('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wantedShards(wanted), insists));
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
@@ -305,19 +312,20 @@ export class Acceptor {
     const handlers = acceptorHandlers(this);
   }
 
-  /** The feature's part that keeps the data durable, or undefined if the journal files do. */
+  /** The feature component that provides durability, or undefined if the AOF provides it. */
   get dataKeeper(): DataKeeper | undefined {
     return this.featureParts.find((part) => part.dataKeeper !== undefined)?.dataKeeper;
   }
 
   /**
-   * Sends a reply, which is RESP in latin1, to the client that waits for it. With `isLast` its connection then closes.
+   * Sends a reply (RESP in latin1) to the parked client that issued a request. If `isLast` is set, the connection
+   * closes after the reply.
    */
   answer({ worker, session }: Asker, reply: string, isLast = false): void {
     this.supervisor.send(worker, { kind: 'answer', session, reply, isLast });
   }
 
-  /** Starts the server. Returns when the data is loaded. */
+  /** Starts the server. Resolves when the data is loaded and clients are accepted. */
   async run(): Promise<void> {
     const { host, settings, startup, log, access, shutdown, featureParts } = this;
     shutdown.watchProcess();
@@ -326,18 +334,21 @@ export class Acceptor {
     const conflict = usageConflict(settings);
     if (conflict !== null) startup.fatal(`Settings maxmemory-policy and memory-rule: ${conflict}`);
     access.setState(STATE.loading, true);
-    // The trial opens a port and waits for the event loop. A server without a port, such as a mock, must do neither.
+    // `readerWorks` opens a port and waits for the event loop. Skip that probe for a server without a port, such as a
+    // mock, which must do neither.
     const listens = listenersOf(settings).length > 0;
     const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks()) : null;
     if (staticReader === false) log.line('notice', 'Connections are read through plain data events');
-    // A socket with `data` events may hold bytes that it has read.
+    // Moving connections requires the static read buffer: a socket that uses `data` events may have buffered input
+    // internally.
     this.router.canMove =
       staticReader === true && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     const usesUring = (this.usesUring = startup.choosesUring());
     if (usesUring) startup.probeOpenSsl();
     await this.listen();
     for (const part of featureParts) await part.beforeLoad?.();
-    // This comes after listening, because if the port is taken, the pid file may be that of the other server.
+    // Write the pid file only after listening has succeeded: if the port is in use, the pid file may belong to the
+    // other server.
     startup.writePidFile();
     startup.announce();
     this.containerWatch.tick(host.clock.monotonicMs());
@@ -402,7 +413,7 @@ export class Acceptor {
     this.manager.accepting();
   }
 
-  /** Recovers the journals and loads the data, which may be that of a Redis server. */
+  /** Runs journal recovery and loads the data, which may come from the files of a Redis server. */
   private async load(): Promise<void> {
     const { dataDirectory, supervisor, access, snapshots, saves } = this;
     const { journal } = this.memory;
@@ -424,7 +435,8 @@ export class Acceptor {
   private async listen(): Promise<void> {
     const conflict = settingsConflict(this.settings);
     if (conflict !== null) this.startup.fatal(conflict);
-    // After a failure the setting has the port that is open, which is none.
+    // Read the configured port first: if listening fails, the setting is reverted to the port that is open, which is
+    // none.
     const port = this.settings.number('port');
     const failure = await this.listeners.follow();
     if (failure === null) return;
@@ -438,7 +450,7 @@ export class Acceptor {
     try {
       unlinkSync(path);
     } catch {
-      // There is no such file, or it cannot be removed, in which case listening fails.
+      // The socket file does not exist, or it cannot be removed, in which case listening fails below.
     }
     const done = Promise.race([
       supervisor.next(0, 'listening').then(() => ''),
@@ -450,7 +462,7 @@ export class Acceptor {
     if (failure !== '') this.startup.fatal(`Failed opening Unix socket ${path}: ${failure}`);
   }
 
-  /** Lowers `maxclients` if clients could use up the file descriptors that the server needs itself. */
+  /** Lowers `maxclients` if that many clients would exhaust the file descriptors that the server needs for itself. */
   private limitClients(): void {
     const { settings, startup, log } = this;
     const laterWorkers = this.pool.range.max - this.firstWorkers.length;

@@ -1,4 +1,7 @@
-/** `connection-routing slot`, on the acceptor: collects the workers' reports, and orders moves. */
+/**
+ * The acceptor's side of `connection-routing slot`: collects the workers' load reports, and instructs workers to move
+ * connections.
+ */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
@@ -9,14 +12,21 @@ import type { LoadReport, RoutingToWorker } from '../threads/routing-messages.ts
 import { planMoves } from './move-plan.ts';
 import { type Demand, ServingWorkers } from './serving-workers.ts';
 
-/** At least one worker serves for each 128 connections. Moving more of them after a sudden load would take too long. */
+/**
+ * At least one worker serves per 128 open connections, because moving more connections after a sudden load spike would
+ * take too long.
+ */
 const CONNECTIONS_PER_WORKER = 128;
-/** After moves, the reports need this long to show their effect. */
+/**
+ * After connections have moved, no further moves are planned for this long, until the load reports reflect the change.
+ */
 const SETTLE_MS = 3.5 * ROUND_MS;
-/** A worker without commands does not report. */
+/**
+ * A worker that runs no commands sends no report, so a worker whose latest report is older than this counts as idle.
+ */
 const REPORT_VALID_MS = 2.5 * ROUND_MS;
 const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
-/** Below this busy share one worker is enough, so the idle cores need not be read. */
+/** Below this total utilization one worker is sufficient, so the machine's idle cores are not measured. */
 const LIGHT_LOAD = 0.3;
 
 export interface ConnectionRouterDeps {
@@ -27,15 +37,18 @@ export interface ConnectionRouterDeps {
   uptimeMs: () => number;
   coreUse: (uptimeMs: number) => CoreUse;
   openConnections: () => number;
-  /** Returns the most workers that may be in service. */
+  /** Returns the maximum number of workers that may be in service. */
   workerLimit: () => number;
   isStuck: (worker: number) => boolean;
   send: (worker: number, message: RoutingToWorker) => void;
 }
 
-/** Decides how many workers serve, and which connections move. It is off until `canMove` is set. */
+/**
+ * Decides how many workers serve connections, and which connections move between workers. It is inactive until
+ * `canMove` is set.
+ */
 export class ConnectionRouter {
-  /** True if this version of Node.js can move open connections. It is set at the start. */
+  /** True if this version of Node.js can move open connections between threads. Set at startup. */
   canMove = false;
   private readonly deps: ConnectionRouterDeps;
   private readonly needed = new ServingWorkers();
@@ -52,16 +65,18 @@ export class ConnectionRouter {
     return this.canMove && this.deps.settings.text('connection-routing') === 'slot';
   }
 
-  /** The number of serving workers. Workers 0 to `serving` - 1 get the connections that can move. */
+  /** The number of serving workers. Movable connections are routed to workers 0 to `serving` - 1. */
   get serving(): number {
     const { settings, owners } = this.deps;
-    // With rings, every owner runs commands anyway.
+    // With `cross-shard ring`, every shard owner executes commands anyway, so all workers in service also serve
+    // connections.
     if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
     return Math.min(this.wanted, owners.inService);
   }
 
   /**
-   * The number of workers that the load and the number of connections ask for. The pool starts those that are missing.
+   * The number of workers required by the load and the number of connections. The worker pool starts any that are
+   * missing.
    */
   get wanted(): number {
     const min = Math.ceil(this.deps.openConnections() / CONNECTIONS_PER_WORKER);
@@ -72,13 +87,13 @@ export class ConnectionRouter {
     this.latest.set(worker, { report, atMs: this.deps.uptimeMs() });
   }
 
-  /** Orders moves if they are needed. Called every ROUND_MS. */
+  /** Runs one routing round, which may instruct workers to move connections. Called every ROUND_MS. */
   tick(): void {
     if (this.isOn) this.decide(this.deps.uptimeMs());
     this.deps.counters[COUNTER.servingWorkers] = this.serving;
   }
 
-  /** Runs DEBUG SHUFFLE-CLIENTS: each worker passes its connections to the next one. */
+  /** Runs DEBUG SHUFFLE-CLIENTS: each worker moves its connections to the next worker. */
   shuffle(): void {
     const { inService } = this.deps.owners;
     for (let worker = 0; worker < inService; worker++)
@@ -104,8 +119,9 @@ export class ConnectionRouter {
   }
 
   /**
-   * Returns the most workers that this round may ask for. Threads cost memory, so more start only when all in service
-   * serve. Their number at most doubles, and each needs a connection that can come to it.
+   * Returns the maximum number of workers that this round may request. Threads cost memory, so more are started only
+   * when all workers in service are already serving. The number at most doubles per round, and each new worker needs a
+   * connection that can move to it.
    */
   private ceilingOf(reports: readonly LoadReport[]): number {
     const inService = reports.length;
@@ -115,8 +131,9 @@ export class ConnectionRouter {
   }
 
   /**
-   * Returns the total load and the cores that workers may use. Clients on this machine need cores too, so a worker that
-   * takes theirs lowers the throughput. Other programs get no such regard.
+   * Returns the workers' total utilization and the number of cores available to them. The cores are limited only if
+   * most clients run on this machine, because a worker that competes with its own clients for a core lowers throughput.
+   * No cores are reserved for unrelated programs.
    */
   private demandOf(reports: readonly LoadReport[], nowMs: number): Demand {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
@@ -125,11 +142,11 @@ export class ConnectionRouter {
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
     if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY };
     const { idle, own } = this.deps.coreUse(nowMs);
-    // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has
-    // left idle.
+    // The load reports are older than this CPU reading: when a load ends, they still show busy workers while the cores
+    // are already idle. Scale the reported utilization down accordingly.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
-    // What the other threads of this process use counts, too: most is V8's compiler, which has work when a load begins
-    // and when a worker joins.
+    // The CPU time of this process's other threads also counts as available. Most of it is V8's compiler, which is
+    // active when a load begins and when a worker is added.
     return { busy: busy * current, cores: own + idle };
   }
 }

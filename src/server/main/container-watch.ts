@@ -1,17 +1,17 @@
 /**
- * Keeps the process within the memory limit of its container. It measures the process, and turns the result into two
- * bounds for the size of the data. Workers compare them before each write, as they do with maxmemory, so a burst
- * between two measurements is stopped, too.
+ * Keeps the process within the memory limit of its container. It measures the process's memory, and derives two bounds
+ * for the data size. Workers check these bounds before each write, as they check maxmemory, which also stops a burst of
+ * writes between two measurements.
  *
  *   0 ──────── needed: resident, without free pages ────────► soft ────────► hard ────────► limit
- *                                                          evict, or OOM     OOM          the kernel ends the process
+ *                                                          evict, or OOM     OOM          the kernel kills the process
  *
- * Invariant 1: deleting a key lowers no bound. The hole that it leaves in a page counts as room until the allocator
- *              takes new pages in spite of it. Otherwise each eviction would call for the next one.
- * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that. The
- *              cause may be memory that no eviction frees.
- * Invariant 3: free pages stay resident only below the soft mark. They are room for data, but buffers, heaps and the
- *              kernel cannot use them.
+ * Invariant 1: deleting a key lowers no bound. The hole (free block) that the key leaves in a page counts as available
+ * memory until the allocator takes new pages despite the hole. Otherwise each eviction would trigger another.
+ * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that reason,
+ * because the cause may be memory that eviction cannot free.
+ * Invariant 3: free pages stay resident only below the soft mark. They can store new data, but buffers, heaps and the
+ * kernel cannot use them.
  */
 import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
@@ -20,33 +20,40 @@ import { residentBytes } from '../../engine/stats/resident-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 const MIB = 2 ** 20;
-/** The room above the soft mark is for buffers, heaps, and what the kernel charges to the container. */
+/**
+ * The share of the limit that is reserved above the soft mark, for buffers, heaps, and kernel memory charged to the
+ * container.
+ */
 const RESERVE_SHARE = 0.1;
 const MIN_RESERVE_BYTES = 32 * MIB;
 const KEPT_SHARE = 0.75;
 /**
- * Above the hard mark, this much may be written between two measurements while it fits into the holes of deleted keys.
+ * Above the hard mark, this many bytes may still be written between two measurements, as long as they fit into the
+ * holes left by deleted keys.
  */
 const TRIAL_BYTES = MIB;
-/** With less room than this, the buffers of a burst could use it up between two measurements at the usual interval. */
+/**
+ * With less headroom than this below the soft mark, memory is measured more often, because the buffers of a burst could
+ * exhaust the headroom within the normal interval.
+ */
 const NEAR_BYTES = 256 * MIB;
 const INTERVAL_MS = { near: 20, far: 100, unlimited: 1000 } as const;
-/** The limit of a running container can be changed. */
+/** The interval at which the limit is read again, because it can be changed while the container runs. */
 const READ_LIMIT_MS = 5000;
 const WARN_AGAIN_MS = 60_000;
 
 export interface ProcessUse {
-  /** The resident size without the pages that the allocator can use again. */
+  /** The resident set size, excluding the free pages that the allocator can reuse. */
   readonly neededBytes: number;
-  /** The pages that are resident, but free for new data. */
+  /** The size of the pages that are resident but free. */
   readonly reusableBytes: number;
-  /** The pages that hold data, with the holes in them. */
+  /** The size of the pages that contain data, including the holes in them. */
   readonly pageBytes: number;
   /** See MemoryBudget.dataBytes. */
   readonly dataBytes: number;
 }
 
-/** Measures this process. It takes no latch. */
+/** Measures the memory usage of this process. Acquires no latch. */
 export function measureMemory(access: ShardAccess): ProcessUse {
   const reusableBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().readyBytes, 0);
   return {
@@ -72,9 +79,9 @@ export interface ContainerWatchDeps {
   maxmemory(): number;
 }
 
-/** Runs on the acceptor, as a periodic task. */
+/** Enforces the container's memory limit. The acceptor calls `tick` as a periodic task. */
 export class ContainerWatch {
-  /** True if little room is left. Nothing should then take memory ahead of its use. */
+  /** True if the process is close to the limit. No memory should then be preallocated. */
   isNear = false;
   private readonly deps: ContainerWatchDeps;
   private limitBytes = 0;
@@ -83,11 +90,11 @@ export class ContainerWatch {
   /** The value of maxmemory that was last compared with the limit. */
   private checkedMaxmemory = 0;
   private lastPageBytes = 0;
-  /** The bytes of the holes in pages that new data has not fitted into (invariant 1). */
+  /** The size of the holes that count as unusable, because new data did not fit into them (invariant 1). */
   private lostBytes = 0;
-  /** The bytes of the pages that were taken above the hard mark, since the holes were last given up. */
+  /** The size of the pages allocated above the hard mark since all holes were last declared unusable. */
   private trialGrowth = 0;
-  /** No key is evicted from data of this size (invariant 2). */
+  /** Eviction never shrinks the data below this size (invariant 2). */
   private keptBytes = 0;
 
   constructor(deps: ContainerWatchDeps) {
@@ -100,7 +107,7 @@ export class ContainerWatch {
     return this.isNear ? INTERVAL_MS.near : INTERVAL_MS.far;
   }
 
-  /** Measures the process and publishes the bounds. `nowMs` is the monotonic time. */
+  /** Measures the process's memory and publishes the data size bounds to the workers. `nowMs` is the monotonic time. */
   tick(nowMs: number): void {
     if (nowMs >= this.nextReadMs) this.followLimit(nowMs);
     const { limitBytes, deps } = this;
@@ -134,14 +141,14 @@ export class ContainerWatch {
     const holeBytes = Math.max(0, pageBytes - dataBytes);
     const grownBytes = Math.max(0, pageBytes - this.lastPageBytes);
     this.lastPageBytes = pageBytes;
-    // Above the hard mark, a few new pages show that the holes are of no use.
+    // Above the hard mark, allocating TRIAL_BYTES of new pages shows that the holes are unusable.
     this.trialGrowth = neededBytes > hard ? this.trialGrowth + grownBytes : 0;
     const isAllLost = this.trialGrowth >= TRIAL_BYTES;
     if (isAllLost) this.trialGrowth = 0;
     this.lostBytes = isAllLost ? holeBytes : Math.min(holeBytes, this.lostBytes + grownBytes);
     const usableBytes = holeBytes - this.lostBytes;
     const trialBytes = usableBytes >= TRIAL_BYTES ? TRIAL_BYTES : Number.NEGATIVE_INFINITY;
-    // A process may be above the soft mark from its first measurement on.
+    // Also initialize `keptBytes` if the process is already above the soft mark at its first measurement.
     if (neededBytes <= soft || this.keptBytes === 0) this.keptBytes = dataBytes * KEPT_SHARE;
     return {
       evictAbove: Math.max(dataBytes + usableBytes + soft - neededBytes, this.keptBytes),
@@ -149,7 +156,10 @@ export class ContainerWatch {
     };
   }
 
-  /** Warns once for each value of maxmemory that is more than `roomBytes`. */
+  /**
+   * Logs a warning, once per value of maxmemory, if maxmemory exceeds the `availableBytes` that the container leaves
+   * for data.
+   */
   private checkMaxmemory(roomBytes: number): void {
     const maxmemory = this.deps.maxmemory();
     if (maxmemory === this.checkedMaxmemory) return;

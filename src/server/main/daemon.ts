@@ -1,17 +1,17 @@
 /**
- * The setting daemonize. Node.js cannot fork, so the command starts itself again in a session of its own, and waits
- * until that server accepts clients. Meanwhile it shows the server's standard error. So a start that fails early says
- * why and has exit code 1, unlike in Redis.
+ * Implements the setting daemonize. Node.js cannot fork, so the process spawns itself again in a new session, and waits
+ * until that child accepts clients. Meanwhile it forwards the child's standard error. So, unlike in Redis, a startup
+ * that fails early prints the reason and exits with code 1.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 
-/** The server finds this variable in its environment. */
+/** The environment variable that marks the background process. */
 const IN_BACKGROUND = 'SKEIN_DAEMON';
-/** The server writes this byte to standard error when the command may return. */
+/** The background process writes this byte to standard error to signal that its parent may exit. */
 const STARTED = '\0';
 
-/** Redis's pid file for a server in the background, if the setting pidfile names none. */
+/** Redis's default pid file for a daemonized server, used if the setting pidfile is empty. */
 export const DAEMON_PID_FILE = '/var/run/redis.pid';
 
 /** Returns true in the process that `startDaemon` has started. */
@@ -20,8 +20,8 @@ export function isDaemon(): boolean {
 }
 
 /**
- * Starts this command again in the background, with `input` as its standard input. Returns the exit code for this
- * process.
+ * Spawns this command again in the background, with `input` as its standard input. Resolves with the exit code for this
+ * process, once the child accepts clients or has exited.
  */
 export async function startDaemon(input: Uint8Array): Promise<number> {
   const server = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
@@ -29,7 +29,7 @@ export async function startDaemon(input: Uint8Array): Promise<number> {
     env: { ...process.env, [IN_BACKGROUND]: 'yes' },
     stdio: ['pipe', 'ignore', 'pipe'],
   });
-  // A server that ends before it has read its input reports that itself.
+  // Ignore write errors: a child that exits before reading its input reports the reason itself.
   server.stdin.on('error', () => {}).end(input);
   const started = new Promise<number>((resolve) => {
     server.stderr.on('data', (bytes: Buffer) => {
@@ -44,7 +44,9 @@ export async function startDaemon(input: Uint8Array): Promise<number> {
   return Promise.race([started, ended]);
 }
 
-/** Lets the command that has started this server return. Nobody reads standard error from then on. */
+/**
+ * Signals the parent process, which waits in `startDaemon`, that it may exit. Nothing reads standard error afterwards.
+ */
 export function releaseStarter(): void {
   process.stderr.on('error', () => {});
   process.stderr.write(STARTED);

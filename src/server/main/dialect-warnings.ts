@@ -1,6 +1,6 @@
 /**
- * Warns in the log when peers have got data without the parts that their dialect lacks. Any thread counts that, also
- * under latches.
+ * Logs a warning when data was sent to a peer without the attributes that the peer's dialect does not support. Any
+ * thread, even one that holds latches, only increments a counter, which this task reads.
  */
 import type { Log } from '../../engine/stats/log.ts';
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
@@ -8,13 +8,13 @@ import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 
 const QUIET_MS = 60_000;
 
-/** Returns the periodic task that logs new omissions, at most once in QUIET_MS. */
+/** Returns the periodic task that logs new omissions, at most once per MIN_WARNING_INTERVAL_MS. */
 export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick<Log, 'line'>): PeriodicTask {
   let reported = 0;
   let quietUntilMs = Number.NEGATIVE_INFINITY;
   const run = (nowMs: number): void => {
     const omissions = counters.sum('dialectOmissions');
-    // CONFIG RESETSTAT has set the counter back.
+    // CONFIG RESETSTAT has reset the counter.
     if (omissions < reported) reported = 0;
     if (omissions === reported || nowMs < quietUntilMs) return;
     log.line(

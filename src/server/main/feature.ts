@@ -1,7 +1,7 @@
 /**
- * A feature: something that the server can be built without. The core knows features only by this interface, and
- * src/features/list.ts names them. Declarations are loaded always; `main` and `worker` load their code with `import()`,
- * and only if the feature is on.
+ * An optional feature, which the server can be built without. The core accesses features only through this interface,
+ * and src/features/list.ts lists them. Declarations are always loaded; `main` and `worker` load the implementation with
+ * `import()`, and only if the feature is enabled.
  */
 
 import { CORE_COMMANDS } from '../../commands/command-table.ts';
@@ -30,87 +30,96 @@ import type { RecoverableRequests } from './acceptor-failures.ts';
 import type { ShutdownHooks } from './shutdown.ts';
 
 export interface Feature extends WorkerFeature {
-  /** Called on the main thread before the shared memory exists. It may end the server. */
+  /** Initializes the feature on the main thread, before the shared memory is allocated. It may terminate the server. */
   main?(loaded: LoadedSettings, host: Host): Promise<MainStart>;
   /**
-   * Called in place of `main` if the feature is off. Returns an error if the directory `dir` has data that only it
-   * reads.
+   * Called instead of `main` if the feature is disabled. Returns an error message if the directory `dir` contains data
+   * that only this feature can read, otherwise null.
    */
   refuseOwnData?(dir: string): string | null;
 }
 
-/** What a feature has found out before the shared memory exists. */
+/**
+ * The result of a feature's early initialization (`Feature.main`), which runs before the shared memory is allocated.
+ */
 export interface MainStart {
   /** The settings to start with, if the feature has changed some. */
   readonly settings?: LoadedSettings;
-  /** The key of the keyspace hash, if it must agree with that of other nodes. */
+  /** The key of the keyspace hash function, if it must be the same as on other nodes. */
   readonly hashKey?: [number, number];
-  /** How the server must hold its data for this feature. */
+  /** The feature's requirements on how the server shards and persists its data. */
   readonly dataMode?: DataMode;
-  /** Creates the feature's shared memory, which every thread gets. */
+  /** Allocates the feature's shared memory, which is passed to every thread. */
   createMemory?(shared: SharedMemory): FeatureMemory;
-  /** Creates the feature's part. The acceptor is complete by then, but has not started. */
+  /** Creates the feature's main-thread component. The acceptor is fully constructed at that point, but not started. */
   createPart(acceptor: Acceptor): MainPart;
 }
 
-/** What a feature adds to the main thread. Each hook is called for all features, in the order of their list. */
+/** A feature's component on the main thread. Each hook is called for all features, in the order of the feature list. */
 export interface MainPart extends ShutdownHooks {
   /** Handlers of the feature's own messages from workers. */
   readonly messages?: Partial<MessageHandlers<FromWorker>>;
-  /** The requests whose handlers may throw without ending the server. They must answer as their last step. */
+  /**
+   * The requests whose handlers may throw without terminating the server. Those handlers must reply as their last step.
+   */
   readonly recoverable?: RecoverableRequests;
   readonly tasks?: readonly PeriodicTask[];
   readonly dataKeeper?: DataKeeper;
   /** Called when the ports are open and no worker has started. */
   beforeLoad?(): Promise<void>;
-  /** Called when the data is loaded, while clients still get LOADING. */
+  /** Called after the data is loaded, while clients still receive LOADING errors. */
   afterLoad?(): Promise<void>;
   /** Called under all latches, just before commands may run. */
   endLoading?(): void;
-  /** Called when commands may run, but new connections may still be waiting. */
+  /** Called when commands may run, but new connections may still be queued. */
   beforeAccept?(): Promise<void>;
-  /** Called as the last step of the start. */
+  /** Called as the last step of startup. */
   afterStart?(): Promise<void>;
   /** Called after CONFIG SET has changed ports or addresses. */
   afterListen?(): Promise<void>;
   /**
-   * Called by a DataKeeper under all latches, when this server begins or stops to decide about all data. At the start
-   * it does not. The call with false comes before any durable position moves past a change that is not committed.
+   * Called by a DurabilityProvider under all latches, when this server becomes or ceases to be the leader for all data.
+   * A server starts as a non-leader. The call with `false` precedes any advance of a durable position past an
+   * uncommitted change.
    */
   onLeadChange?(leads: boolean): void;
-  /** Called again and again by a DataKeeper that urgently needs a snapshot while another one runs. */
+  /** Called repeatedly by a DurabilityProvider that urgently needs a snapshot while another snapshot is in progress. */
   onSnapshotDemand?(): void;
-  /** Returns false while no worker may end. */
+  /** Returns false while no worker thread may be terminated. */
   mayEndWorkers?(): boolean;
 }
 
-/** Keeps the data durable in place of the journal files. */
+/** A feature component that makes the data durable instead of the AOF. */
 export interface DataKeeper {
-  /** Says in the log of the start when a write is safe. */
+  /** Describes when a write is durable, for the startup log. */
   readonly durability: string;
-  /** The error of DEBUG RELOAD. */
+  /** The error message with which DEBUG RELOAD fails. */
   readonly reloadError: string;
-  /** Returns true while memory may lack committed data. */
+  /** Returns true while the data in memory may lack committed changes. */
   isBehind(): boolean;
-  /** Returns true while the keeper needs what is left of the disk, so that no RDB file may be saved. */
+  /** Returns true while the provider needs the remaining disk space, so that no RDB file may be saved. */
   isDiskFull(): boolean;
   /**
-   * Returns a test that becomes true when the present data is committed, and lacks no write that was acknowledged so
-   * far. Call it under all latches while this server leads. The test is valid only until MainPart.onLeadChange.
+   * Returns a predicate that becomes true once the current data is committed and is known to include every write
+   * acknowledged so far. Call it under all latches while this server is the leader. The predicate is valid only until
+   * the next MainPart.onLeadChange.
    */
   beginProof(): () => boolean;
-  /** Does what BGREWRITEAOF asks for. Resolves with null, or why it failed. */
+  /** Implements BGREWRITEAOF. Resolves with null on success, or with an error message. */
   compact(): Promise<string | null>;
 }
 
 /**
- * What the features of the main thread see of each other. Each adds an optional member by declaration merging, and sets
- * it if it is on.
+ * The interfaces that features expose to each other on the main thread. Each feature adds an optional member by
+ * declaration merging, and sets that member if the feature is enabled.
  */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface MainFeatures {}
 
-/** Registers what `features` declare in this thread. Call it once, before settings are read. */
+/**
+ * Registers the settings, ports, data types and commands of `features` in this thread. Call it once, before settings
+ * are read.
+ */
 export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
   for (const feature of features) {
     const { settings, settingsTitle = 'Other features', types = [], aclCategories = [] } = feature;
@@ -127,16 +136,18 @@ export function declareFeatures(features: readonly Feature[]): FeatureSet<Featur
   return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };
 }
 
-/** What the features that are on have found out, and the settings after their changes. */
+/** The results of initializing the enabled features, and the settings as modified by them. */
 export interface PreparedStart {
   readonly loaded: LoadedSettings;
   readonly commands: CommandTable;
   readonly starts: readonly MainStart[];
-  /** The features that are off. */
+  /** The disabled features. */
   readonly unused: readonly Feature[];
 }
 
-/** Calls `main` of the features that are on. */
+/**
+ * Calls `main` of each enabled feature in order. Each feature receives the settings as modified by the previous ones.
+ */
 export async function prepareFeatures(
   { features, commands }: FeatureSet<Feature>,
   given: LoadedSettings,

@@ -29,15 +29,18 @@ export interface JournalThreadsDeps {
   threads: number;
 }
 
-/** Runs on the acceptor. It starts no journal thread if the journals feed a keeper. */
+/**
+ * Starts the journal thread and the sync lanes on demand, on the acceptor. It starts no journal thread if a durability
+ * provider consumes the journals.
+ */
 export class JournalThreads {
   private readonly deps: JournalThreadsDeps;
   private readonly control: JournalControl;
   private hasStarted = false;
   private hasWarned = false;
   /**
-   * Resolves when the journal thread has loaded its code, or at once if none was started. Its death is reported by the
-   * supervisor.
+   * Resolves when the journal thread has loaded its code, or immediately if no thread was started. It never rejects:
+   * the supervisor reports the thread's death.
    */
   running: Promise<void> = Promise.resolve();
 
@@ -47,7 +50,7 @@ export class JournalThreads {
     deps.host.afterThreads(() => this.control.closeFiles(systemFiles));
   }
 
-  /** Starts the journal thread. Throws an error with `syscall` if the system has no memory for it. */
+  /** Starts the journal thread. Throws a system error (with `syscall`) if there is not enough memory for the thread. */
   start(): void {
     if (this.deps.memory.journal.feedsKeeper) return;
     const { threads } = this.deps;
@@ -63,32 +66,39 @@ export class JournalThreads {
     });
   }
 
-  /** Starts the journal thread once there is a journal. Returns whether it was ever started. */
+  /**
+   * Starts the journal thread if journaling is enabled and the thread is not running. Returns whether it was ever
+   * started.
+   */
   startIfNeeded(): boolean {
     if (!this.hasStarted && this.control.policy(0) !== POLICY.none) this.start();
     return this.hasStarted;
   }
 
-  /** Starts the journal thread, and the sync lanes when several files are to be synced at the same time. */
+  /**
+   * Starts the journal thread if needed, and the sync lanes (helper threads) once several files need to be synced in
+   * parallel.
+   */
   tick(): void {
     const { journal } = this.deps.memory;
     try {
       this.startIfNeeded();
     } catch (error) {
-      // CONFIG SET has seen enough memory, but it is gone. Nothing is synced until a later attempt succeeds.
+      // The memory that CONFIG SET checked for is no longer available. Nothing is synced until a later attempt
+      // succeeds.
       if (!isSystemError(error)) throw error;
       if (!this.hasWarned) this.deps.log.line('warning', `The journal thread cannot start yet: ${error.message}`);
       this.hasWarned = true;
       return;
     }
-    // Lanes only save time, so they leave memory for the thread that writes snapshots.
+    // Sync lanes are only an optimization, so start them only if enough memory remains for the snapshot thread.
     if (!takeLaneRequest(journal, () => hasMemoryForThreads(journal.lanes + 1, JOURNAL_THREAD_LIMITS))) return;
     for (let lane = 0; lane < journal.lanes; lane++)
       this.startThread('sync-lane', { journal, lane }, `skein-sync-${lane}`, `sync lane ${lane}`);
   }
 
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
-    // Other threads may close the files that this one has opened.
+    // Disable file descriptor tracking, because other threads may close the files that this thread opens.
     const thread = newThread(file, {
       workerData,
       name,
@@ -98,7 +108,8 @@ export class JournalThreads {
     this.deps.supervisor.watchJournal(thread, title);
     const ended = new Promise((resolve) => thread.once('exit', resolve));
     this.deps.host.atExit(() => {
-      // In Bun the promise of `terminate` stays pending if the thread has ended before.
+      // Wait for the `exit` event instead: in Bun, the promise of `terminate` never settles if the thread has already
+      // exited.
       void thread.terminate();
       return ended;
     });

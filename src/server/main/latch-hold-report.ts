@@ -1,6 +1,6 @@
 /**
- * Logs threads that hold latches for long, and the command that they run. Nothing else happens to a long command:
- * others wait for it, as in Redis.
+ * Logs threads that hold latches for a long time, together with the command that they run. A long command is not
+ * interrupted: other commands wait for it, as in Redis.
  */
 import { LatchWatch, type LongHold } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
@@ -11,7 +11,10 @@ import { FIRST_WORKER, type SharedMemory } from '../../storage/shard/shared-memo
 const FIRST_REPORT_MS = 5000;
 const UNKNOWN = 'a command';
 
-/** Looks at the latches each time `tick` is called, and takes none. A hold is first logged after FIRST_REPORT_MS. */
+/**
+ * Inspects the latches on each `tick`, without acquiring any. A latch acquisition is first logged after it has lasted
+ * FIRST_REPORT_MS.
+ */
 export class LatchHoldReport {
   private readonly host: Host;
   private readonly commands: CommandTable;

@@ -1,41 +1,42 @@
 /**
- * Decides which connections move in one round. A pure function of the workers' reports. Three reasons, in this order:
+ * Decides which connections move in one routing round, as a pure function of the workers' load reports. A connection
+ * moves for one of three reasons, in this order:
  *
- *   gather   its worker does not serve any more
- *   relieve  its worker is busy, and another one has much less to do, or far fewer connections
- *   home     most of its commands use a shard of another worker, and its worker meets busy latches
+ *   gather   its worker is no longer a serving worker
+ *   relieve  its worker is busy, and another worker has much less load, or far fewer connections
+ *   home     most of its commands use a shard of another worker, and its worker encounters latch contention
  *
- * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection
- *              in exchange.
- * Invariant 2: a move home never makes a worker so busy that the next round would relieve it.
+ * Invariant 1: no move takes a worker above its fair share of the active connections. A worker that has reached its
+ * share gives up one connection in exchange.
+ * Invariant 2: a move home never makes a worker so busy that the next round would relieve that worker.
  */
 import type { ConnectionLoad, LoadReport, MoveRequest } from '../threads/routing-messages.ts';
 
-/** A worker is relieved if its busy share is above BUSY, and GAP above that of another one. */
+/** Connections move off a worker if its utilization is above BUSY, and exceeds another worker's by more than GAP. */
 const BUSY = 0.7;
 const GAP = 0.3;
-/** A worker is also relieved if it has this many times its fair share of connections. */
+/** Connections also move off a busy worker that has this many times its fair share of connections. */
 const CROWDED = 1.5;
-/** The maximum number of moves per round. A move costs three threads some 50 µs each. */
+/** The maximum number of moves per round. Each move costs about 50 µs on each of three threads. */
 const MAX_MOVES = 128;
 
 export interface Move extends MoveRequest {
   readonly from: number;
 }
 
-/** A worker as it will be after the moves that are planned so far. */
+/** The projected state of a worker after the moves planned so far. */
 interface PlannedWorker {
   readonly worker: number;
   readonly isContended: boolean;
   busy: number;
   active: number;
-  /** Connections that are not planned to move yet, heaviest first. */
+  /** The connections for which no move is planned yet, in descending order of load. */
   readonly movable: Set<ConnectionLoad>;
 }
 
 /**
- * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which takes no part.
- * Only workers 0 to `serving` - 1 get connections. `ownerOf` has the worker of each shard.
+ * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which is ignored. Only
+ * workers 0 to `serving` - 1 receive connections. `ownerOf` maps each shard to its owning worker.
  */
 export function planMoves(
   reports: readonly (LoadReport | null)[],
@@ -81,15 +82,16 @@ class MovePlan {
     for (const connection of [...from.movable].sort((a, b) => isAtHome(a) - isAtHome(b))) {
       const open = this.targets.filter((target) => target.active < this.fairShare || target.movable.size > 0);
       const to = this.minBy('busy', open);
-      // The gap must shrink clearly, and an exchange of equals changes nothing.
+      // Accept a move only if it clearly narrows the utilization gap. Exchanging connections of similar load would
+      // change nothing.
       const helps = (shift: number): boolean => shift > connection.load / 2 && shift < (from.busy - to.busy) * 0.75;
       this.tryMove(connection, from, to, helps);
     }
   }
 
   /**
-   * Moves connections away from a crowded worker. Saturated workers all look equally busy, but the clients of a crowded
-   * one wait longer.
+   * Moves connections off a worker that has far more than its fair share. Saturated workers all report the same
+   * utilization, but clients wait longer on the worker with more connections.
    */
   thinOut(from: PlannedWorker): void {
     for (const connection of [...from.movable].reverse())
@@ -114,8 +116,8 @@ class MovePlan {
   }
 
   /**
-   * Returns the worker where a connection belongs, or null. If the owner of its shard does not serve, all connections
-   * that use that shard still meet at one worker.
+   * Returns the preferred worker of a connection, which is the owner of its home shard, or null if it has no home
+   * shard. If that owner is not serving, all connections that use the shard are mapped to the same serving worker.
    */
   private homeOf({ home }: ConnectionLoad): PlannedWorker | null {
     if (home < 0) return null;
@@ -124,8 +126,8 @@ class MovePlan {
   }
 
   /**
-   * Plans a move, or an exchange if `to` is full, provided that `accepts` agrees to the load that would go from `from`
-   * to `to`.
+   * Plans a move, or an exchange of two connections if `to` already has its fair share. Plans nothing unless `accepts`
+   * returns true for the net load that would shift from `from` to `to`.
    */
   private tryMove(
     connection: ConnectionLoad,

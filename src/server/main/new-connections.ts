@@ -1,4 +1,7 @@
-/** New TCP connections, on the acceptor: which are refused, and which worker gets the others. */
+/**
+ * Admission of new TCP connections on the acceptor: decides which connections are rejected, and which worker receives
+ * each accepted one.
+ */
 
 import type net from 'node:net';
 import type { PortKind } from '../../config/listeners.ts';
@@ -15,24 +18,27 @@ const DENIED =
   '-DENIED Skein is running in protected mode because protected mode is enabled and no password is set for the default user. ' +
   'In this mode connections are only accepted from the loopback interface. To let other computers connect, set a password ' +
   '(CONFIG SET requirepass), or disable protected mode (CONFIG SET protected-mode no) where the network is trusted.\r\n';
-/** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
+/** A worker whose event loop has stalled for this long receives no new connections (rule "stuck workers"). */
 const STUCK_MS = 500;
-/** If no worker's event loop has turned for this long, the server shows no sign of life. */
+/**
+ * If the event loops of all workers have stalled for this long, the server counts as hung, and closes rejected
+ * connections without a reply.
+ */
 const HUNG_MS = 5000;
 /**
- * Connections beyond this number begin on all workers, because they may become subscribers or track keys, and then
- * cannot move. The others move to the serving workers when they run commands.
+ * Once this many connections are open, new ones are spread over all workers, because they may subscribe or enable
+ * tracking and can then no longer move. The rest move to the serving workers when they run commands.
  */
 const FEW_CONNECTIONS = 16;
 /**
- * Connections that cannot move would not follow a later load. So a worker starts for each group of this many, before
- * they are given out.
+ * Immovable connections cannot be rebalanced when the load rises later. So one worker is started per this many of them,
+ * before they are assigned.
  */
 const FIXED_PER_WORKER = 4;
-/** Such a connection waits at most this long for a new worker, if another one could serve it. */
+/** The maximum time for which a connection waits for a new worker to start, if an existing worker could serve it. */
 const MAX_HOLD_MS = 2000;
 
-/** A connection that waits until `workers` are in service. */
+/** A connection whose assignment is deferred until `workers` workers are in service. */
 interface Held {
   socket: net.Socket;
   port: PortKind;
@@ -52,7 +58,7 @@ export interface NewConnectionsDeps {
   serving: () => number;
   /** See ConnectionRouter.canMove. */
   canMove: () => boolean;
-  /** Returns true if connections of tls-port can move whenever plain ones can. */
+  /** Returns true if connections to tls-port can move between workers whenever plaintext connections can. */
   movesTls: () => boolean;
   /** Returns the number of clients whose connections can move. */
   movableClients: () => number;
@@ -67,10 +73,13 @@ export interface NewConnectionsDeps {
   refuse: (socket: net.Socket, port: PortKind, reply: string) => void;
 }
 
-/** Takes over the sockets that are passed to `accept`. They wait until `acceptAll` or `dropWaiting` is called. */
+/**
+ * Takes ownership of the sockets passed to `accept`, and assigns them to workers. Sockets are queued until `acceptAll`
+ * or `dropWaiting` is called.
+ */
 export class NewConnections {
   private readonly deps: NewConnectionsDeps;
-  /** The number of connections that each worker has ever got, without those that have moved on. */
+  /** Per worker, the total number of connections ever assigned to it, minus those that moved to another worker. */
   private readonly handed: Float64Array;
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
@@ -86,13 +95,13 @@ export class NewConnections {
     return this.early.length;
   }
 
-  /** Serves clients from now on. */
+  /** Starts assigning connections to workers, beginning with the queued ones. */
   acceptAll(): void {
     this.accepting = true;
     for (const early of this.early.splice(0)) this.accept(...early);
   }
 
-  /** Closes the waiting connections of a server that ends. */
+  /** Closes all queued connections. Called when the server exits. */
   dropWaiting(): void {
     for (const [socket] of this.early.splice(0)) socket.destroy();
     for (const { socket } of this.held.splice(0)) socket.destroy();
@@ -115,14 +124,15 @@ export class NewConnections {
   }
 
   /**
-   * Keeps a connection that cannot move or needs a handshake, if a worker starts for it. Returns false if it need not
-   * wait.
+   * Defers a connection that cannot move or needs a TLS handshake, if a worker is being started for it. Returns false
+   * if the connection can be assigned now.
    */
   private holdForNewWorker(socket: net.Socket, port: PortKind): boolean {
     const { canMove, movesTls, askForWorkers, access, clock } = this.deps;
     if (port === 'tcp' && canMove()) return false;
     const forLoad = port === 'tls' && canMove() && movesTls() ? 1 : this.workersForFixed(1);
-    // A worker in a slow script cannot take such a connection, which may bring SCRIPT KILL.
+    // If all workers are stuck, request one more: a worker in a slow script cannot adopt such a connection, which may
+    // carry SCRIPT KILL.
     const workers = Math.max(forLoad, this.awake().length === 0 ? access.owners.inService + 1 : 1);
     if (!askForWorkers(workers)) return false;
     this.held.push({ socket, port, workers, sinceMs: clock.uptimeMs() });
@@ -130,14 +140,16 @@ export class NewConnections {
   }
 
   /**
-   * Returns the number of workers for the connections that cannot move, with `more` new ones. Those that are no clients
-   * yet count, too.
+   * Returns the number of workers needed for the immovable connections plus `more` new ones. Connections that are not
+   * yet registered as clients count as immovable.
    */
   workersForFixed(more: number): number {
     return Math.ceil((this.open + more - this.deps.movableClients()) / FIXED_PER_WORKER);
   }
 
-  /** Gives out the held connections whose workers have started, will not start, or take too long. */
+  /**
+   * Assigns the deferred connections whose requested workers have started, will not start, or take too long to start.
+   */
   releaseHeld(): void {
     if (this.held.length === 0) return;
     const { askForWorkers, clock } = this.deps;
@@ -149,8 +161,8 @@ export class NewConnections {
   }
 
   /**
-   * Notes that an open connection has left worker `from`. Returns the worker that gets it, which is `to` if that one
-   * can take it.
+   * Records that an open connection has left worker `from`, and returns its destination worker. That is `to`, unless
+   * `to` is ANY_WORKER, out of service or stuck.
    */
   pass(from: number, to: number): number {
     this.handed[from]--;
@@ -160,7 +172,7 @@ export class NewConnections {
     return worker;
   }
 
-  /** The number of open connections of all workers, and of those that wait for a new one. */
+  /** The number of open connections on all workers, plus those deferred until a new worker starts. */
   get open(): number {
     return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), this.held.length);
   }
@@ -181,19 +193,24 @@ export class NewConnections {
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {
     this.deps.counters[COUNTER.connectionsRejected]++;
-    // Connections pile up at workers that hang. A probe must not take the refusal that follows for a sign of life.
+    // Connections accumulate on hung workers until maxclients is reached. Close without a reply then, so that a
+    // liveness probe does not mistake the rejection for a healthy server.
     if (this.inService().every((worker) => this.isStuck(worker, HUNG_MS))) socket.destroy();
     else this.deps.refuse(socket, port, text);
   }
 
-  /** Returns the number of a worker's open connections. The worker counts the ended ones in 32 bits, which wrap. */
+  /**
+   * Returns the number of a worker's open connections. The worker's count of closed connections wraps around at 32
+   * bits.
+   */
   openOf(worker: number): number {
     return (this.handed[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0;
   }
 
   /**
-   * Returns the worker with the fewest open connections among the first that are not stuck, or among all if all are
-   * stuck. Only plain connections can always move when the load grows, so the others go to all workers.
+   * Returns the worker with the fewest open connections, skipping stuck workers unless all are stuck. The first
+   * FEW_CONNECTIONS plaintext connections consider only the serving workers. Other kinds consider all workers, because
+   * they cannot always move when the load grows.
    */
   private choose(port: PortKind): number {
     const awake = this.awake();

@@ -1,9 +1,10 @@
 /**
- * CLIENT PAUSE, on the acceptor. A pause begins under the latches of all shards, and is answered when it is in force
- * everywhere (rule "decide under the latch"). As in Redis, the longest end and the stricter mode win.
+ * Implements CLIENT PAUSE on the acceptor. A pause begins under the latches of all shards, and is acknowledged once it
+ * is in effect on all threads (rule "decide under the latch"). As in Redis, overlapping pauses use the later end time
+ * and the stricter mode.
  *
- * Invariant 1: requests are carried out one after the other, in order.
- * Invariant 2: the end of a pause only lets commands run, so it needs no latch.
+ * Invariant 1: requests are processed sequentially, in order.
+ * Invariant 2: ending a pause only allows commands to run, so it needs no latch.
  */
 import type { Host, Timer } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
@@ -11,21 +12,24 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { INTEREST, PAUSE_BITS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 
-/** Timers cannot wait longer. */
+/** The maximum delay that Node.js timers support. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const POLL_MS = 1;
 
-/** Begins and ends the pauses of clients: those of CLIENT PAUSE, and those that a failover or a shutdown holds. */
+/**
+ * Starts and ends client pauses: those requested by CLIENT PAUSE, and the write pauses held by a failover or a
+ * shutdown.
+ */
 export class ClientPause {
   private readonly access: ShardAccess;
   private readonly wakeWorkers: () => void;
   private readonly host: Pick<Host, 'clock' | 'after'>;
   private queue: Promise<void> = Promise.resolve();
-  /** Those that hold a pause of writes: a failover or a shutdown. CLIENT UNPAUSE does not end such a pause. */
+  /** The current holders of a write pause: a failover or a shutdown. CLIENT UNPAUSE does not end such a pause. */
   private readonly holders = new Set<object>();
   private timer: Timer | undefined;
 
-  /** `wakeWorkers` wakes all workers, which run their paused commands. */
+  /** `wakeWorkers` must wake all workers, so that they run their paused commands. */
   constructor(access: ShardAccess, wakeWorkers: () => void, host: Pick<Host, 'clock' | 'after'>) {
     this.access = access;
     this.wakeWorkers = wakeWorkers;
@@ -33,8 +37,8 @@ export class ClientPause {
   }
 
   /**
-   * Pauses all commands, or only writes, until monotonic ms `endMs`; 0 ends the pause. Resolves when that is in force
-   * on all threads.
+   * Pauses all commands (`all`) or only writes until the monotonic time `endMs`. An `endMs` of 0 ends the pause.
+   * Resolves when the change is in effect on all threads.
    */
   request(endMs: number, all: boolean): Promise<void> {
     this.queue = this.queue.then(() => (endMs === 0 ? this.end() : this.begin(endMs, all)));
@@ -42,24 +46,24 @@ export class ClientPause {
   }
 
   /**
-   * True while a MIGRATE is under way. It deletes its keys even while writes are held
+   * True while a MIGRATE is in progress. MIGRATE deletes its keys even while writes are paused
    * (rule "a move ends before its master").
    */
   get isMovingKeys(): boolean {
     return this.access.headers.some(({ i32 }) => (Atomics.load(i32, SHARD.interest) & INTEREST.locks) !== 0);
   }
 
-  /** Resolves when the last MIGRATE has ended, or `mayWait` returns false. */
+  /** Resolves when no MIGRATE is in progress, or when `mayWait` returns false. */
   async waitForMoves(mayWait: () => boolean): Promise<void> {
     while (mayWait() && this.isMovingKeys) await pause(POLL_MS);
   }
 
-  /** Pauses new writes until `release`. */
+  /** Pauses new writes until `release` is called with the same `holder`. Resolves when the pause is in effect. */
   hold(holder: object): Promise<void> {
     this.holders.add(holder);
     this.queue = this.queue.then(() =>
       underAllLatchesSoon(this.access, () => {
-        // The hold may have been released before all latches were free.
+        // The pause may have been released while this thread waited for the latches.
         if (this.holders.size > 0) this.access.setState(STATE.pausedWrites, true);
       }),
     );
@@ -68,7 +72,7 @@ export class ClientPause {
 
   release(holder: object): void {
     this.holders.delete(holder);
-    // A pause that a client has requested goes on.
+    // Keep a pause that was requested with CLIENT PAUSE in effect.
     if (this.access.pauseEnd[0] === 0) this.end();
   }
 

@@ -38,15 +38,15 @@ import type { MainStart } from './feature.ts';
 /** More parallel syncs do not make a disk faster. */
 const MAX_SYNC_LANES = 3;
 
-/** What every worker gets. */
+/** The shared memory that is passed to every worker. */
 export type ProcessMemory = Omit<
   ThreadStart,
   'thread' | 'worker' | 'threads' | 'staticReader' | 'usesUring' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
 >;
 
 /**
- * Runs once, before the other threads start. Memory per worker is sized for the most workers that the settings allow;
- * `firstWorkers` are in service at first.
+ * Allocates the shared memory. Runs once, before the other threads start. Per-worker memory is sized for the maximum
+ * number of workers that the settings allow; `firstWorkers` is the number initially in service.
  */
 export function createProcessMemory(
   settings: SettingsStore,
@@ -65,7 +65,7 @@ export function createProcessMemory(
     workers: firstWorkers,
     maxWorkers: workers,
     databases,
-    // A replica loads the snapshot of its master into hidden databases.
+    // Reserve a second set of databases, hidden from clients, into which a replica loads its master's snapshot.
     rootCount: 2 * databases,
     ...capacity,
     hashKey,
@@ -82,7 +82,8 @@ export function createProcessMemory(
       isStriped,
       feedsKeeper,
     }),
-    // There is a record for every value that CONFIG SET maxclients can accept, except under a low `ulimit -v`.
+    // Reserve enough client records for any value that CONFIG SET maxclients can accept, except under a low `ulimit
+    // -v`.
     clients: createClientRecords(workers, clientCapacity()),
     counters: Counters.createMemory(COUNTER_NAMES, workers + 1),
     commandStats: createCommandStats(COMMAND_CAPACITY, workers),

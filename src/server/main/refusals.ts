@@ -1,10 +1,11 @@
 /**
- * Tells the connections that the server does not serve why, on the acceptor. Some must be heard first: they need a TLS
- * handshake, or may be a probe that asks whether the process lives.
+ * Sends an error to rejected connections, on the acceptor. Some connections must be read first, because they need a TLS
+ * handshake or may be a liveness probe.
  *
- * Invariant 1: at most MAX_REFUSED of them are open, so no crowd uses up the file descriptors.
- * Invariant 2: a crowd pushes out its own connections, and not a probe that differs from it in address, in port, or by
- *              having spoken.
+ * Invariant 1: at most MAX_REFUSED rejected connections are open, so a connection flood cannot exhaust the file
+ * descriptors.
+ * Invariant 2: a flood displaces its own connections, not a probe that differs from the flood in client address, in
+ * server port, or in whether it has sent data.
  */
 import type { Socket } from 'node:net';
 import { allPorts, FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
@@ -15,7 +16,7 @@ import type { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { MAX_REFUSED } from '../threads/open-files.ts';
 
 const MAX_WAIT_MS = 10_000;
-/** The record of TLS for the fatal alert "internal error", which needs no handshake. */
+/** The TLS record for the fatal alert internal_error, which can be sent without a handshake. */
 const TLS_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 80]);
 
 export interface RefusalsDeps {
@@ -24,22 +25,25 @@ export interface RefusalsDeps {
   handshakes: Pick<TlsHandshakes, 'begin'>;
 }
 
-/** Owns the refused sockets. One that it keeps open is destroyed after MAX_WAIT_MS at the latest. */
+/** Owns the rejected sockets. A socket that is kept open is destroyed after MAX_WAIT_MS at the latest. */
 export class Refusals {
   private readonly deps: RefusalsDeps;
-  /** The open connections, the oldest first, each with its port and its client's address. */
+  /** Maps each open rejected connection to its port kind and client address, oldest connection first. */
   private readonly open = new Map<Socket, string>();
 
   constructor(deps: RefusalsDeps) {
     this.deps = deps;
   }
 
-  /** Takes over a new, paused socket. `reply` is the error for Redis clients, with its minus sign and line end. */
+  /**
+   * Takes ownership of a new, paused socket and rejects it. `reply` is the RESP error, including the leading minus sign
+   * and the CRLF.
+   */
   refuse(socket: Socket, port: PortKind, reply: string): void {
     const { settings, handshakes } = this.deps;
     if (port === 'tcp') return closeWith(socket, reply);
-    // Excess clients get no TLS handshake, which would be more work than serving them. The alert shows `skein health`
-    // that the server lives.
+    // Skip the TLS handshake for clients over maxclients, because it would cost more than serving them. The alert shows
+    // `skein health` that the server is alive.
     if (port === 'tls' && reply === TOO_MANY) return closeWith(socket, TLS_ALERT);
     this.keep(socket, port);
     const answer = FEATURE_PORTS.find(({ name }) => name === port)?.refuse ?? closeWith;
@@ -50,7 +54,7 @@ export class Refusals {
     handshakes.begin(socket, { onSecure: (secure) => answer(secure, reply), onFailure() {} }, authSetting);
   }
 
-  /** Closes the connections of a server that ends. */
+  /** Closes all rejected connections. Called when the server exits. */
   dropAll(): void {
     for (const socket of this.open.keys()) socket.destroy();
   }

@@ -1,4 +1,7 @@
-/** Reports the state of the server to the process that started it: an init system gets the lines that Redis sends. */
+/**
+ * Reports the server's state to the process that started it. An init system receives the same notifications that Redis
+ * sends.
+ */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
@@ -7,17 +10,20 @@ import type { Log } from '../../engine/stats/log.ts';
 import { sendToManager } from '../../env/notify-socket.ts';
 import { isDaemon, releaseStarter } from './daemon.ts';
 
-/** While the data is loaded, systemd hears from the server this often. */
+/** The interval at which systemd's startup timeout is extended while the data is loading. */
 const STILL_THERE_MS = 10_000;
 
-/** Talks to systemd, upstart or the starter of a daemon. Under upstart, `ready` stops the process with SIGSTOP. */
+/**
+ * Notifies systemd, upstart, or the parent process of a daemonized server. Under upstart, `ready` stops the process
+ * with SIGSTOP.
+ */
 export class ServiceManager {
   private readonly kind: ReturnType<typeof supervisorOf>;
   private readonly wanted: string;
   private readonly log: Log;
   private timeout: NodeJS.Timeout | undefined;
   private hasFailed = false;
-  /** True while the command that has started this server in the background waits for it. */
+  /** True while the parent process that daemonized this server is still waiting for it. */
   private hasStarter: boolean;
 
   constructor(settings: SettingsStore, log: Log) {
@@ -35,12 +41,15 @@ export class ServiceManager {
     }
     if (kind !== 'systemd') return;
     this.send('STATUS=Skein is loading...\n');
-    // otherwise systemd ends a server that loads longer than TimeoutStartSec
+    // Keep extending the timeout, or systemd would kill a server that loads for longer than TimeoutStartSec.
     this.timeout = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * STILL_THERE_MS * 1000}\n`), STILL_THERE_MS);
     this.timeout.unref();
   }
 
-  /** Clients get answers from now on, perhaps LOADING. */
+  /**
+   * Lets the parent of a daemonized server exit. Call it once clients receive replies, which may still be LOADING
+   * errors.
+   */
   accepting(): void {
     if (this.hasStarter) releaseStarter();
     this.hasStarter = false;

@@ -1,17 +1,18 @@
 /**
- * How many workers serve connections. A worker with few ready sockets sleeps and wakes for each command, which costs
- * more than the command. So connections stay together until their workers are busy.
+ * Computes how many workers serve connections. A worker with few ready sockets sleeps and wakes up for each command,
+ * which costs more than the command itself. So connections are concentrated on few workers until those are busy.
  *
- * The number grows quickly and as far as the caller and the cores allow, because a saturated worker does not show how
- * much load waits. It falls slowly.
+ * The number rises quickly, and as far as the caller and the available cores allow, because a saturated worker does not
+ * reveal how much load is queued. The number falls slowly.
  */
 
-/** The mean busy share of the serving workers above which more of them serve. */
+/** More workers are added when the average utilization of the serving workers reaches this value. */
 const BUSY = 0.8;
-/** The busy share that each of fewer workers may get. The distance from BUSY keeps the number steady. */
+/** The maximum utilization per worker after scaling down. The gap to BUSY provides hysteresis. */
 const RELAXED = 0.6;
 /**
- * Another worker needs this much of a core, and keeps serving with this much. With less, it and the clients take turns.
+ * The fraction of a core that must be available to add a worker, and to keep that worker serving. With less, the worker
+ * would compete with the clients for CPU time.
  */
 const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.55;
@@ -19,16 +20,16 @@ const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
 export interface Demand {
-  /** The sum of the busy shares of all workers. */
+  /** The sum of the utilizations of all workers. */
   readonly busy: number;
-  /** Cores that the workers can use without taking them from their own clients; may be Infinity. */
+  /** The number of cores that the workers can use without competing with their own clients; may be Infinity. */
   readonly cores: number;
 }
 
-/** Computes `count`, which begins at 1, from the demand of several rounds. It starts no thread and moves nothing. */
+/** Computes `count`, initially 1, from the demand in recent rounds. It neither starts threads nor moves connections. */
 export class ServingWorkers {
   count = 1;
-  /** The counts that the last rounds have asked for, oldest first. */
+  /** The worker counts requested in recent rounds, oldest first. */
   private requests: number[] = [];
 
   /** Updates `count`, once per round. `max` is the number of workers that are in service or may start. */

@@ -1,14 +1,18 @@
 /**
- * How the process ends.
+ * The three paths by which the process exits.
  *
- *   clean      SHUTDOWN or a signal: features drain and hand over (ShutdownHooks) ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
- *              pending replies to other workers, then to their own clients ─► journals sealed ─► exit 0
- *   at once    while the data is loaded ─► exit 0, the files stay unchanged       while a slow script runs ─► exit 0, its changes are lost
- *              a second signal ─► published records written ─► exit 1
- *   crash      a thread died, or a bug ─► crash report, published records written ─► exit 1
+ *   clean      SHUTDOWN or a signal: features drain and hand over (ShutdownHooks) ─► writes are rejected
+ *              ─► snapshot, if wanted ─► listeners close ─► workers send pending replies to other workers,
+ *              then to their own clients ─► journals are sealed ─► exit 0
+ *   immediate  while the data is loading ─► exit 0, the files stay unchanged
+ *              while a slow script runs ─► exit 0, the script's changes are lost
+ *              a second signal ─► published records are written ─► exit 1
+ *   crash      a thread died, or a bug ─► crash report, published records are written ─► exit 1
  *
- * Invariant 1: records that are published to a journal are written before every end, as far as the disk takes them.
- * Invariant 2: the acceptor's event loop runs during a shutdown, so signals and deaths of threads are noticed.
+ * Invariant 1: on every path, records that were published to a journal are written before the exit, if the disk accepts
+ * them.
+ * Invariant 2: the acceptor's event loop keeps running during a shutdown, so signals and thread deaths are still
+ * detected.
  */
 
 import { rmSync } from 'node:fs';
@@ -35,28 +39,28 @@ import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const JOURNAL_STOP_MS = 60_000;
-/** A program that exits waits this long for the last sync of its embedded server. */
+/** An exiting host program waits at most this long for the final fsync of its embedded server. */
 const JOURNAL_STOP_AT_EXIT_MS = 2000;
 /**
- * The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the
- * first is ignored.
+ * True under `npm start`, where Ctrl-C arrives twice: from the terminal, and forwarded by npm. A second signal within
+ * DUPLICATE_SIGNAL_MS is then ignored.
  */
 const HAS_ECHO = process.env['npm_lifecycle_event'] === 'start';
 const ECHO_MS = 1000;
 
-/** The steps of a feature in a clean shutdown, in their order. SHUTDOWN NOW skips the first two. */
+/** A feature's hooks for a clean shutdown, in call order. SHUTDOWN NOW skips `drain` and `handOver`. */
 export interface ShutdownHooks {
-  /** Waits until other nodes have what they need. Resolves with false if the wait was aborted. */
+  /** Waits until other nodes have received the data that they need. Resolves with false if the wait was aborted. */
   drain?(): Promise<boolean>;
-  /** Ends `drain` early. Returns false if it is not running. */
+  /** Interrupts `drain`. Returns false if `drain` is not running. */
   interruptDrain?(how: 'hurried' | 'aborted'): boolean;
-  /** Gives this node's duties to others. Commands still run meanwhile. */
+  /** Transfers this node's responsibilities to other nodes. Commands still run meanwhile. */
   handOver?(): Promise<void>;
-  /** Called if the shutdown has failed or was aborted, and the server goes on. */
+  /** Called if the shutdown has failed or was aborted, so that the server keeps running. */
   cancelStop?(): void;
-  /** Called when no command changes data any more, and the ports are closed. */
+  /** Called after writes have stopped and the listening sockets are closed. */
   beforeStop?(): Promise<void>;
-  /** Called when the journals have all changes, and are closed. */
+  /** Called after all changes have been written to the journals and the journals are closed. */
   afterStop?(): void;
 }
 
@@ -71,19 +75,22 @@ export interface ShutdownDeps {
   hooks: readonly ShutdownHooks[];
   /** Returns true if a slow script is running. */
   isBusy: () => boolean;
-  /** Starts the journal thread if the journal has just been turned on. Returns false if there never was a journal. */
+  /** Starts the journal thread if journaling has just been enabled. Returns false if journaling was never enabled. */
   hasJournalThread: () => boolean;
-  /** Makes the journal fail if its files were removed or replaced. */
+  /** Marks the journal as failed if its files were removed or replaced. */
   checkDirectory: () => void;
   /** Called when the files of all shards are complete and synced. */
   removeCommitLog: () => void;
-  /** Takes a snapshot. Returns null, or why it failed. */
+  /** Saves a snapshot. Resolves with null on success, or with an error message. */
   save: () => Promise<string | null>;
   stopSaving: () => Promise<void>;
   stopListening: () => void;
 }
 
-/** Runs on the acceptor. It handles signals and uncaught errors only after `watchProcess`. */
+/**
+ * Coordinates the termination of the server, on the acceptor. Signals and uncaught errors are handled only after
+ * `watchProcess` is called.
+ */
 export class Shutdown {
   /** True while the shutdown has begun, but still waits for ShutdownHooks.handOver. */
   isHandingOver = false;
@@ -92,13 +99,15 @@ export class Shutdown {
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
   private begun = false;
-  /** The `refuse` callbacks of all clients that have requested the running shutdown. */
+  /** The `refuse` callbacks of all clients that requested the shutdown in progress. */
   private readonly refusals: ((reply: string) => void)[] = [];
   /** True after SHUTDOWN FORCE, which ignores errors. */
   private forced = false;
-  /** True once the server has served, so that the journal thread can run the last sync. */
+  /** True once the initial load has completed, after which the journal thread can run the final fsync. */
   private served = false;
-  /** Under `npm start`, the id of the process that gets the signals in place of this one (bin/skein.js). */
+  /**
+   * Under `npm start`, the pid of the parent process, which receives signals instead of this process (bin/skein.js).
+   */
   private parent = isDaemon() ? undefined : process.env['SKEIN_PARENT'];
 
   constructor(deps: ShutdownDeps) {
@@ -106,7 +115,7 @@ export class Shutdown {
     this.control = new JournalControl(deps.journal);
   }
 
-  /** Handles signals and uncaught errors. */
+  /** Installs the handlers for signals and uncaught errors. */
   watchProcess(): void {
     this.deps.host.follow({
       onSignal: (name) => this.onSignal(name),
@@ -115,14 +124,16 @@ export class Shutdown {
     });
   }
 
-  /** Takes the end of the shell of `npm start` for the SIGTERM that has caused it. */
+  /**
+   * Detects that the parent shell of `npm start` has exited, and treats that as the SIGTERM that the shell received.
+   */
   checkParent(): void {
     if (this.parent === undefined || this.parent === String(process.ppid)) return;
     this.parent = undefined;
     if (!this.begun) this.onSignal('SIGTERM');
   }
 
-  /** Notes that the data is loaded. */
+  /** Records that the initial load has completed. */
   recordServing(): void {
     this.served = true;
   }
@@ -158,14 +169,15 @@ export class Shutdown {
   }
 
   /**
-   * Runs a clean shutdown. `refuse` gets an error reply if that is not possible; otherwise the client sees its
-   * connection close.
+   * Runs a clean shutdown. If it fails, calls `refuse` with an error reply. On success the client receives no reply,
+   * and its connection closes.
    */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
     const { log, access, supervisor, hooks } = this.deps;
     if (this.isLoading) return this.leaveWhileLoading();
     if (this.deps.isBusy()) {
-      // The script may never end, and its changes are not published. Clients get here only with SHUTDOWN NOSAVE.
+      // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
+      // only with SHUTDOWN NOSAVE.
       log.line('warning', 'A script is busy: exiting now, without waiting for its end');
       this.leave(0);
     }
@@ -205,7 +217,10 @@ export class Shutdown {
     await this.finish();
   }
 
-  /** Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas. Its later steps cannot be aborted. */
+  /**
+   * Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas. The later steps of a shutdown cannot be
+   * aborted.
+   */
   abort(): boolean {
     const isAborted = this.interruptDrain('aborted');
     if (isAborted) this.deps.log.line('notice', 'Shutdown manually aborted.');
@@ -226,7 +241,8 @@ export class Shutdown {
   }
 
   /**
-   * Waits until every worker has sent the replies for blocked clients of other workers. Only then may a worker stop.
+   * Waits until every worker has forwarded the replies for blocked clients of other workers. Only then may any worker
+   * stop.
    */
   private async quiesce(): Promise<void> {
     const { supervisor } = this.deps;
@@ -236,8 +252,8 @@ export class Shutdown {
   }
 
   /**
-   * Takes the final snapshot if it was asked for, or if there are save points and no journal. Returns false if it
-   * failed and the server must go on.
+   * Saves the final snapshot if one was requested, or by default if save points are configured and the AOF is off.
+   * Returns false if the save failed and the shutdown must be cancelled.
    */
   private async saved(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.deps;
@@ -247,7 +263,7 @@ export class Shutdown {
     this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
     const errorText = await save();
     if (errorText === null || this.forced) return true;
-    // Writes are accepted again before the log says that the server stays.
+    // Accept writes again before logging that the shutdown has failed.
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));
     log.line('warning', "Error trying to save the DB, can't exit.");
     this.deps.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
@@ -265,13 +281,17 @@ export class Shutdown {
       clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',
     );
     this.removeFiles();
-    // After any other end threads may still write, so the locks last as long as the process.
+    // Release the directory locks only after a clean stop. Otherwise threads may still write, so the locks must last
+    // until the process exits.
     if (clean) claimsOf(this.deps.host).releaseAll();
     if (clean || this.forced) this.deps.host.exit(0, '');
     this.deps.host.exit(1, 'The journal could not be written to its end');
   }
 
-  /** Has the journal thread write, sync and seal all files. Returns false if it could not. */
+  /**
+   * Instructs the journal thread to write, sync and seal all files, and waits for it. Returns false on failure or
+   * timeout.
+   */
   private async stopJournal(): Promise<boolean> {
     const { control } = this;
     const { host, hasJournalThread, supervisor } = this.deps;
@@ -284,8 +304,8 @@ export class Shutdown {
   }
 
   /**
-   * Closes the ports and stops the journal of an embedded server whose program exits, without the event loop.
-   * Returns false if another thread may still write to the data set.
+   * Synchronously closes the listening sockets and stops the journal of an embedded server whose host program is
+   * exiting. Returns false if another thread may still write to the data set.
    */
   stopAtExit(): boolean {
     const { control } = this;
@@ -300,8 +320,8 @@ export class Shutdown {
   }
 
   /**
-   * Exits during a load. At the start there is nothing to write. Before DEBUG RELOAD everything was written, but
-   * perhaps not synced.
+   * Exits while data is loading. During the initial load there is nothing to write. During DEBUG RELOAD all changes
+   * have been written, but may still need an fsync.
    */
   private async leaveWhileLoading(): Promise<void> {
     if (this.begun) return;
@@ -312,7 +332,7 @@ export class Shutdown {
   }
 
   private leave(code: number): never {
-    // This comes first, so that clients that see their connection close cannot connect again.
+    // Stop listening first, so that clients whose connections close cannot reconnect.
     this.deps.stopListening();
     writeOutJournals(this.deps.journal);
     this.removeFiles();
@@ -326,12 +346,14 @@ export class Shutdown {
       try {
         if (path !== '') rmSync(path, { force: true });
       } catch {
-        // The path may be a directory, for instance.
+        // Ignore failures; the path may be a directory, for instance.
       }
     }
   }
 
-  /** Ends the process if a command has left a shard half changed (rule "half a change ends the process"). */
+  /**
+   * Terminates the process if a command has left a shard partially modified (rule "half a change ends the process").
+   */
   checkShards(): void {
     const shard = this.poisoned();
     if (shard >= 0) this.die(`shard ${shard} was left half changed`);
@@ -341,7 +363,10 @@ export class Shutdown {
     return this.deps.access.headers.findIndex((header) => Atomics.load(header.i32, SHARD.poisoned) !== 0);
   }
 
-  /** Ends the process after a thread died or a bug was found. */
+  /**
+   * Logs a crash report, writes the published journal records, and exits with code 1. Called after a thread has died or
+   * a bug was detected.
+   */
   die(text: string): never {
     const shard = this.poisoned();
     const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left half changed) `}${this.deps.log.shown(text)}`;
@@ -361,8 +386,8 @@ export class Shutdown {
   }
 
   /**
-   * Handles SIGABRT: reports and writes the journals. The process then aborts, so that the system can write a core
-   * dump.
+   * Handles SIGABRT: logs a crash report and writes the journals. The process then aborts, so that the OS can write a
+   * core dump.
    */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));

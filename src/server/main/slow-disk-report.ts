@@ -1,10 +1,13 @@
-/** Reports waits for the disk to LATENCY and to the log. The threads that wait cannot, because they may be blocked. */
+/**
+ * Reports disk waits to the LATENCY monitor and the log. The waiting threads cannot do this themselves, because they
+ * may be blocked.
+ */
 import type { LatencyEvents } from '../../engine/stats/latency-events.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { DISK_WAIT_REPORTS, describeDiskWaits } from '../../engine/stats/slow-disk.ts';
 import { DISK_WAIT_CAUSES, type DiskWaitCause, type DiskWaits } from '../../storage/journal/disk-waits.ts';
 
-/** The log gets at most one warning per cause in this time. */
+/** At most one warning per cause is logged in this interval. */
 const WARNING_INTERVAL_MS = 30_000;
 
 interface SlowDiskReportDeps {
@@ -16,7 +19,7 @@ interface SlowDiskReportDeps {
   wallMs: () => number;
 }
 
-/** Runs on the acceptor, which calls `tick` periodically with the monotonic time. */
+/** Reports slow disk operations. The acceptor calls `tick` periodically with the monotonic time. */
 export class SlowDiskReport {
   private readonly deps: SlowDiskReportDeps;
   private readonly nextWarningMs = new Map<DiskWaitCause, number>();

@@ -1,4 +1,4 @@
-/** Turns the command line into settings, or prints --version and --help, or starts the server in the background. */
+/** Processes the command line: loads the settings, prints --version or --help, and daemonizes the server. */
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import {
   informationWanted,
@@ -18,7 +18,7 @@ import { realDirectory } from '../../env/files.ts';
 import { renameCommands } from '../threads/command-names.ts';
 import { DAEMON_PID_FILE, isDaemon, startDaemon } from './daemon.ts';
 
-/** What was read from standard input. A server in the background needs it again. */
+/** The configuration read from standard input, kept so that it can be passed to the daemonized process. */
 let input: Uint8Array = new Uint8Array();
 
 const SOURCES: SettingsSources = {
@@ -30,8 +30,8 @@ const SOURCES: SettingsSources = {
 };
 
 /**
- * Returns the settings, or null if the command line asked for information, which has been printed. Bad settings end the
- * process.
+ * Loads the settings from the command line. Returns null after printing --version or --help. Exits the process with
+ * code 1 if the settings are invalid.
  */
 export function prepareStart(args: readonly string[], commands: CommandTable): LoadedSettings | null {
   const wanted = informationWanted(args);
@@ -44,7 +44,7 @@ export function prepareStart(args: readonly string[], commands: CommandTable): L
     process.stderr.write(`${refusal}\n`);
     process.exit(1);
   }
-  // The title replaces the arguments that `ps` shows to every user of the machine.
+  // Hide secrets in the arguments by replacing the process title, which `ps` shows to every user of the machine.
   const title = redactCommandLine(args);
   if (title !== null) process.title = title;
   try {
@@ -58,7 +58,7 @@ export function prepareStart(args: readonly string[], commands: CommandTable): L
   }
 }
 
-/** Carries out `daemonize`. It returns only in the process that is to be the server. */
+/** Applies the setting `daemonize`. Returns only in the process that will run the server; the parent process exits. */
 export async function enterBackground({ values }: LoadedSettings): Promise<void> {
   const number = (name: SettingName): number => values.get(name) as number;
   if (number('daemonize') === 0 || supervisorOf({ number }, process.env) !== 'no') return;
@@ -66,7 +66,7 @@ export async function enterBackground({ values }: LoadedSettings): Promise<void>
   if (values.get('pidfile') === '') values.set('pidfile', DAEMON_PID_FILE);
 }
 
-/** Checks `rename-command`, which the workers carry out. */
+/** Validates `rename-command`, which the workers apply later. Throws SettingsError. */
 function checkRenames({ values, locations }: LoadedSettings, commands: CommandTable): void {
   const renames = values.get('rename-command') as string;
   if (renames === '') return;

@@ -1,4 +1,4 @@
-/** The lines of a start that say where the server listens, where its data is, and how safe a write is. */
+/** The startup log lines that state the listening addresses, the data directory and the durability guarantee. */
 import type { AddressInfo } from 'node:net';
 import { FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -11,7 +11,10 @@ const FSYNC: Readonly<Record<string, string>> = {
   no: 'the system decides when writes reach stable storage',
 };
 
-/** `addressesOf` returns the sockets that are open. `keeperDurability` is that of the DataKeeper, if there is one. */
+/**
+ * Returns the startup summary lines. `addressesOf` returns the open listening addresses of a port kind.
+ * `providerDurability` is `DurabilityProvider.durability`, if there is a provider.
+ */
 export function startSummary(
   settings: SettingsStore,
   addressesOf: (kind: PortKind) => readonly AddressInfo[],

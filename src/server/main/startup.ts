@@ -1,4 +1,6 @@
-/** The process before it serves: log, working directory, pid file, and the end of a start that fails. */
+/**
+ * Startup steps that precede serving: the log, the working directory, the pid file, and the handling of fatal errors.
+ */
 
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -19,10 +21,14 @@ import { isDaemon } from './daemon.ts';
 
 export const CANNOT_LOAD = 'The data cannot be loaded';
 
-/** Enters the data directory, opens the log, and ends the server with a clear message if a step of the start fails. */
+/**
+ * Changes to the data directory, opens the log, and terminates the server with a clear message if a startup step fails.
+ */
 export class Startup {
   readonly log: Log;
-  /** True once other threads may write files. Until then a start that fails takes its locks out of the directory. */
+  /**
+   * True once other threads may write files. Before that, a failed startup removes its locks from the data directory.
+   */
   hasWriters = false;
   private readonly settings: SettingsStore;
   private readonly host: Host;
@@ -32,7 +38,7 @@ export class Startup {
   constructor(settings: SettingsStore, host: Host, createsDirectory: boolean) {
     this.settings = settings;
     this.host = host;
-    // This comes first, because a relative log file is in the directory.
+    // Change the directory first, because a relative log file path is resolved against it.
     const errorText = this.enterDirectory(createsDirectory);
     this.log = new Log(process.pid, host.clock.wallMs, this.openLog(), settings);
     if (errorText !== null) this.fatal(errorText);
@@ -53,7 +59,7 @@ export class Startup {
     return logSink(path, host);
   }
 
-  /** Returns the error, or null. */
+  /** Changes to the data directory. Returns null on success, or an error message. */
   private enterDirectory(creates: boolean): string | null {
     const dir = this.settings.path('dir');
     try {
@@ -64,7 +70,10 @@ export class Startup {
     }
   }
 
-  /** Returns true if the workers are to use io_uring. Ends the server if the setting io-backend demands it in vain. */
+  /**
+   * Returns true if the workers should use io_uring. Terminates the server if `io-backend uring` is set but io_uring is
+   * unavailable.
+   */
   choosesUring(): boolean {
     const wanted = this.settings.text('io-backend');
     if (wanted === 'node' || (wanted === 'auto' && !mayHaveUring())) return false;
@@ -75,7 +84,7 @@ export class Startup {
     return false;
   }
 
-  /** Says in the log if TLS clients cannot use the io_uring that the others have. */
+  /** Logs a notice if TLS connections cannot use io_uring although plaintext connections do. */
   probeOpenSsl(): void {
     const error = this.settings.number('tls-port') === 0 ? null : openSslError();
     if (error !== null) this.log.line('notice', `TLS clients are served without io_uring: ${error}`);
@@ -91,7 +100,9 @@ export class Startup {
     }
   }
 
-  /** Logs the first line. Clients may connect from now on, or the next lines say why not. */
+  /**
+   * Logs the startup banner, once. Clients may connect from now on, unless the following log lines report a failure.
+   */
   announce(): void {
     if (this.announced) return;
     this.announced = true;
@@ -101,7 +112,7 @@ export class Startup {
     );
   }
 
-  /** Runs a step of the start, see `fail`. */
+  /** Runs a startup step and returns its result. An exception is passed to `fail`. */
   step<T>(title: string, run: () => T): T {
     try {
       return run();
@@ -110,7 +121,10 @@ export class Startup {
     }
   }
 
-  /** Ends the server with one line if the system or the data is at fault; throws bugs again. */
+  /**
+   * Terminates the server with a one-line message if `error` was caused by the system or by the data files. Rethrows
+   * any other error, which is a bug.
+   */
   fail(title: string, error: unknown): never {
     const isExpected =
       error instanceof DamageError ||
@@ -123,15 +137,15 @@ export class Startup {
     this.fatal(`${title}: ${error.message}`);
   }
 
-  /** Ends the server after a line in the log. */
+  /** Logs `text` as a warning and exits with code 1. */
   fatal(text: string): never {
     this.announce();
     this.end(text);
   }
 
   /**
-   * Ends the server because a port is taken. It omits the first line of a start, which would look as if the server were
-   * up.
+   * Like `fatal`, for a port that cannot be opened. Omits the startup banner, which would suggest that the server is
+   * running.
    */
   fatalPort(text: string): never {
     this.end(text);
@@ -146,8 +160,8 @@ export class Startup {
 }
 
 /**
- * Says what to type when `port` is taken. npm keeps the options before `--` for itself, so under `npm start` this is
- * the whole command.
+ * Returns advice on how to choose another port if `port` is in use. Under `npm start` the advice is a complete command,
+ * because npm consumes any options before `--`.
  */
 export function portAdvice(port: number): string {
   const { npm_lifecycle_event: script, npm_package_name: name } = process.env;

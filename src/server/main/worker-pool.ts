@@ -1,9 +1,9 @@
 /**
- * Starts and ends worker threads as the load needs them and the settings allow. It runs on the acceptor. See
- * docs/internals/worker-pool.md.
+ * Starts and terminates worker threads according to the load, within the limits of the settings. Runs on the acceptor.
+ * See docs/internals/worker-pool.md.
  *
- * Invariant 1: one change runs at a time, so a thread that is about to end does not return to service.
- * Invariant 2: all workers have their rings to a new worker before it starts.
+ * Invariant 1: pool changes run one at a time, so a thread that is about to exit is never returned to service.
+ * Invariant 2: all workers have opened their rings to a new worker before that worker starts.
  */
 import { createRingMemory } from '../../../native-free-shm/sync/ring.ts';
 import { spreadShards } from '../../storage/shard/shard-owners.ts';
@@ -16,38 +16,45 @@ import type { Acceptor } from './acceptor.ts';
 import { WorkerDemand } from './worker-demand.ts';
 
 const RING_BYTES = 1 << 20;
-/** Loading this much takes about as long as starting a thread. */
+/**
+ * One worker is started per this many bytes of data to load, because loading them takes about as long as starting a
+ * thread.
+ */
 const LOAD_BYTES_PER_WORKER = 16 << 20;
-/** After a thread has failed to start, the load starts none for this long. */
+/** After a thread has failed to start, no thread is started in response to load for this long. */
 const RETRY_AFTER_MS = 30_000;
 
-/** What is the same in the first message of all workers. */
+/** The fields of ThreadStart that are identical for all workers. */
 type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'sockets' | 'rings'>;
 
-/** `begin` takes over the first workers. Later changes come from `tick`, `follow`, `askFor` and `prepareLoad`. */
+/**
+ * Manages the worker threads. `begin` adopts the initial workers; `tick`, `applySettings`, `askFor` and `prepareLoad`
+ * resize the pool.
+ */
 export class WorkerPool {
   private readonly acceptor: Acceptor;
   private readonly sockets: SocketPassage;
   private readonly connectionsOf: (worker: number) => number;
   private common: CommonStart | null = null;
   /**
-   * The rings between all workers that ever ran. A thread that gets the number of an ended one takes over its rings.
+   * The rings between all workers that have ever run. A new thread that reuses a worker number inherits that number's
+   * rings.
    */
   private rings: Rings = [];
   private lastChange: Promise<unknown> = Promise.resolve();
   private changes = 0;
   private readonly demand = new WorkerDemand();
-  /** The uptime from which the load may start threads again. */
+  /** The uptime from which threads may again be started in response to load. */
   private retryMs = 0;
 
-  /** `connectionsOf` includes connections that are on their way to the worker. */
+  /** `connectionsOf` returns a worker's number of connections, including those in transit to it. */
   constructor(acceptor: Acceptor, sockets: SocketPassage, connectionsOf: (worker: number) => number) {
     this.acceptor = acceptor;
     this.sockets = sockets;
     this.connectionsOf = connectionsOf;
   }
 
-  /** Gives the first workers their memory. Returns when they serve. */
+  /** Sends the initial workers their shared memory. Resolves when they are ready to serve. */
   async begin(links: readonly WorkerLink[], common: CommonStart): Promise<void> {
     this.common = common;
     this.growRings(links.length);
@@ -61,8 +68,8 @@ export class WorkerPool {
   }
 
   /**
-   * Returns null when the workers in service are as many as the settings allow, or why they are not. It does not wait
-   * for threads to end.
+   * Resizes the pool to the range that the settings allow. Resolves with null on success, or with an error message.
+   * Does not wait for surplus threads to exit.
    */
   follow(): Promise<string | null> {
     const { min, max } = this.range;
@@ -72,7 +79,7 @@ export class WorkerPool {
     return this.inTurn(() => this.resize(allowed()));
   }
 
-  /** Asks for this many workers. Returns true if more than are in service will come. */
+  /** Requests a total of `workers` workers. Returns true if additional workers will enter service. */
   askFor(workers: number): boolean {
     const { access, shutdown } = this.acceptor;
     const { inService } = access.owners;
@@ -83,8 +90,8 @@ export class WorkerPool {
   }
 
   /**
-   * Starts workers to share the loading of files with this many bytes. If they cannot start, those in service load
-   * everything.
+   * Starts additional workers to load the data files in parallel. `bytes` returns the total file size. If the threads
+   * cannot start, the workers already in service load everything.
    */
   async prepareLoad(bytes: () => number): Promise<void> {
     const { owners } = this.acceptor.access;
@@ -95,8 +102,8 @@ export class WorkerPool {
   }
 
   /**
-   * Follows the load and the settings, and ends surplus threads. Called ten times a second. This also covers a CONFIG
-   * SET inside EXEC, which cannot wait for the acceptor.
+   * Resizes the pool to match the load and the settings, and terminates surplus threads. Called ten times a second.
+   * This also applies a CONFIG SET inside EXEC, which cannot wait for the acceptor.
    */
   tick(): void {
     const { host, access, shutdown, router } = this.acceptor;
@@ -107,7 +114,7 @@ export class WorkerPool {
       if (this.mayEnd(worker)) host.watch(this.inTurn(() => this.end(worker)));
   }
 
-  /** Runs DEBUG MOVE-SHARD. Returns the reply. */
+  /** Runs DEBUG MOVE-SHARD. Returns the RESP reply. */
   moveShard(shard: number, worker: number): string {
     const { inService, ofShard } = this.acceptor.access.owners;
     if (shard < 0 || shard >= ofShard.length) return `-ERR there is no shard ${shard}\r\n`;
@@ -120,15 +127,17 @@ export class WorkerPool {
     const { access, host, listeners } = this.acceptor;
     access.owners.change(owners, inService);
     host.watch(listeners.followOwners());
-    // A worker in idle mode has planned its sleep by the expiry times in its old shards.
+    // Wake the workers: one in idle mode computed its sleep time from the expiry times in the shards that it owned
+    // before.
     access.wakeWorkers();
   }
 
-  /** Returns how many of the workers in service stay, whatever their load reports say. */
+  /** Returns how many workers must stay in service regardless of their load reports. */
   private workersToKeep(): number {
     const { access, newConnections } = this.acceptor;
     const { owners } = access;
-    // A worker that loads or is stuck reports no load, and retiring a thread that cannot end would free nothing.
+    // Keep all workers while loading or while one is stuck, because such a worker reports no load. Also keep them if
+    // threads cannot exit, because retiring one would free nothing.
     const keepsAll =
       (access.stateBits() & LOADING_BITS) !== 0 ||
       owners.running().some((worker) => newConnections.isStuck(worker)) ||
@@ -136,7 +145,7 @@ export class WorkerPool {
     return keepsAll ? owners.inService : Math.min(newConnections.workersForFixed(0), owners.inService);
   }
 
-  /** Notes that this many workers are needed now. Returns the number that should be in service. */
+  /** Records that `workers` workers are needed now. Returns the number that should be in service. */
   private recordNeed(workers: number): number {
     const { host, settings, access } = this.acceptor;
     const { min, max } = this.range;
@@ -172,10 +181,13 @@ export class WorkerPool {
     return errorText;
   }
 
-  /** Returns null, or why a thread did not start. */
+  /**
+   * Starts the threads that are missing for a total of `workers`. Resolves with null on success, or with an error
+   * message.
+   */
   private async startMissing(workers: number): Promise<string | null> {
     const { access, supervisor, memory } = this.acceptor;
-    // Inside EXEC, CONFIG SET cannot refuse such a number.
+    // CONFIG SET normally rejects a value above max-workers, but cannot do so inside EXEC.
     if (workers > memory.shared.maxWorkers) return `max-workers is ${memory.shared.maxWorkers}`;
     if (workers > this.rings.length) {
       this.growRings(workers);
@@ -201,7 +213,7 @@ export class WorkerPool {
     const { supervisor, access } = this.acceptor;
     const specific = { thread: FIRST_WORKER + worker, worker, sockets, rings: this.rings };
     await supervisor.start(link, { ...this.common!, ...specific });
-    // A thread that runs but can get no connections must not stay in the process.
+    // Terminate the server if the thread runs but cannot receive connections.
     await this.sockets.open(worker).catch((error) => this.acceptor.shutdown.die(`worker ${worker}: ${error}`));
     access.owners.setRunning(worker, true);
   }
@@ -214,10 +226,11 @@ export class WorkerPool {
     return (access.stateBits() & LOADING_BITS) === 0 && !shutdown.hasBegun;
   }
 
-  /** Ends the thread, unless it has work left: then a later tick tries again. */
+  /** Terminates a worker thread. If the worker still has work, does nothing, and a later `tick` retries. */
   private async end(worker: number): Promise<void> {
     const { supervisor, access, log } = this.acceptor;
-    // A worker that answers has seen the new owners, and forwards no more commands to this one.
+    // A worker that responds to `check-ring` has seen the new shard owners, so it forwards no more commands to the
+    // retiring worker.
     supervisor.broadcast({ kind: 'check-ring', to: worker });
     const answers = await supervisor.nextOfAll('ring-checked');
     if (!answers.every(({ isEmpty }) => isEmpty) || !this.mayEnd(worker)) return;

@@ -1,32 +1,39 @@
 /**
- * The time at which batches begin. Reading the clocks and looking for new settings costs as much as a short command, so
- * the batches of a turn share one reading. No client can tell, because all their input had arrived before it
- * (rule "time per shard").
+ * The start time of batches. Reading the clocks and checking for changed settings costs as much as a short command, so
+ * the batches of one event loop turn share a single reading. Clients cannot observe this, because all their input
+ * arrived before that reading (rule "time per shard").
  */
 
-/** A reading serves the batches that begin within this time. */
+/** A clock reading is reused by the batches that begin within this time. */
 const SHARED_MS = 1;
 
 /**
- * Its times are NaN until the first `beginBatch`. A reading is shared for at most SHARED_MS, and only within a turn.
+ * Caches a clock reading for at most SHARED_MS, and only within one event loop turn. The times are NaN until the first
+ * `beginBatch`.
  */
 export class BatchClock {
   /** See Clock.monotonicMs. */
   monotonicMs = Number.NaN;
-  /** The latest known uptime. A batch sets it when it ends, and the next one of the turn begins there. */
+  /**
+   * The latest known uptime. Each batch updates it when it ends, and the next batch of the turn uses it as its start
+   * time.
+   */
   uptimeMs = Number.NaN;
   private sharedUntilMs = Number.NEGATIVE_INFINITY;
   private isInTurn = false;
   private readonly readAll: () => number;
   private readonly readUptime: () => number;
 
-  /** `readAll` brings the times and settings of the thread up to date, and returns the monotonic time. */
+  /** `readAll` must refresh the thread's cached times and settings, and return the monotonic time. */
   constructor(readAll: () => number, readUptime: () => number) {
     this.readAll = readAll;
     this.readUptime = readUptime;
   }
 
-  /** Reports that the batches until `endTurn` run input that has arrived by now. */
+  /**
+   * Enables sharing of a reading until `endTurn`. The batches in between must process only input that has already
+   * arrived.
+   */
   beginTurn(): void {
     this.isInTurn = true;
     this.expire();
@@ -37,7 +44,10 @@ export class BatchClock {
     this.expire();
   }
 
-  /** Reports work between two batches that may take long. SLOWLOG would otherwise blame the next command for it. */
+  /**
+   * Invalidates the cached reading. Call it for potentially slow work between two batches, which SLOWLOG would
+   * otherwise attribute to the next command.
+   */
   expire(): void {
     this.sharedUntilMs = Number.NEGATIVE_INFINITY;
   }

@@ -1,4 +1,4 @@
-/** Divides a batch into the timed segments of CommandTiming, and tells when it has run for long enough. */
+/** Divides a batch into the timed segments of CommandTiming, and detects when the batch has exceeded its time limit. */
 import type { Session } from '../../engine/api/session/session.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { Args } from '../../resp/args.ts';
@@ -7,7 +7,7 @@ import type { ConnectionThread } from './connection-thread.ts';
 const BATCH_MS = 4;
 const NO_ARGS = new Args(0);
 
-/** The timer of one connection. Each batch has one `begin` and one `end`. */
+/** Times the batches of one connection. Call `begin` and `end` exactly once per batch. */
 export class BatchTimer {
   /** The arguments of the last command. They are valid until the batch ends. */
   lastArgs = NO_ARGS;
@@ -31,7 +31,7 @@ export class BatchTimer {
     return this.openSegment() - this.beganMs > BATCH_MS;
   }
 
-  /** Returns the milliseconds of the batch. With `hasArgs` the arguments of its last command are still valid. */
+  /** Ends the batch and returns its duration in ms. `hasArgs` means that `lastArgs` is still valid. */
   end(hasArgs: boolean): number {
     return this.closeSegment(hasArgs) - this.beganMs;
   }

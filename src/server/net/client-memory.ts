@@ -1,17 +1,20 @@
-/** The setting maxmemory-clients: closes the largest connections while all connections together use more memory. */
+/**
+ * Implements maxmemory-clients: closes the connections that use the most memory while the total of all connections
+ * exceeds the limit.
+ */
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 
 /** The delay before the next attempt if no connection could be closed. An attempt reads all client records. */
 const RETRY_MS = 100;
 
-/** Enforces maxmemory-clients over the connections of all workers. Each worker has one. */
+/** Enforces maxmemory-clients across the connections of all workers. Each worker has its own instance. */
 export class ClientMemory {
   private maxBytes = 0;
   private readonly records: ClientRecords;
   private readonly close: (record: number, id: number) => void;
   private nextMs = 0;
 
-  /** `close` ends a connection of any worker. The connection's record is already marked as killed. */
+  /** `close` must close a connection, which may belong to any worker. Its client record is already marked as killed. */
   constructor(records: ClientRecords, close: (record: number, id: number) => void) {
     this.records = records;
     this.close = close;

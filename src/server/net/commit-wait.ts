@@ -1,24 +1,28 @@
 /**
- * Decides when a held output may be sent. An output waits for *positions*: pairs of a shard and a position in its
- * journal. An implementation may add pairs of its own (*tickets*), with a negative number instead of the shard.
+ * Decides when a held output may be sent. An output waits for *positions*: a flat array of pairs, each a shard number
+ * and a position in that shard's journal. An implementation may add its own pairs (*tickets*), which have a negative
+ * number instead of the shard.
  */
 
 import type { Journal } from '../../storage/journal/journal.ts';
 import type { HeldOutput } from './outbox.ts';
 
 export interface CommitWait {
-  /** While outputs come within this time of each other, a commit waits for the next one. The worker spins meanwhile. */
+  /**
+   * A commit is delayed to include further outputs as long as they arrive within this many ms of each other. The worker
+   * busy-polls meanwhile.
+   */
   readonly quietMs: number;
   /**
-   * Called at the end of a batch. Returns `positions`, or a copy extended by whatever else the batch's replies wait
-   * for.
+   * Called at the end of a batch. Returns `positions`, or a copy with tickets for any other conditions that the batch's
+   * replies must wait for.
    */
   withTickets(positions: number[]): number[];
   /** Called once for all batches of an event loop iteration, before the journals are written. */
   announceTickets(): void;
   /** Returns true if an output with these positions may be sent. */
   areMet(positions: readonly number[]): boolean;
-  /** False if `areLost` is false for all positions. */
+  /** True if commits can fail. If false, `areLost` always returns false. */
   readonly mayLose: boolean;
   /** Returns true if one of the positions will never be committed. */
   areLost(positions: readonly number[]): boolean;
@@ -26,15 +30,20 @@ export interface CommitWait {
   withoutLost(output: HeldOutput): Buffer;
 }
 
-/** The default: a change is committed when the local journal has it, and that never fails. */
+/**
+ * The default CommitWait: a change is committed once it is written to the local journal, and synced if the policy
+ * requires it. Positions are never lost.
+ */
 export class JournalWait implements CommitWait {
-  /** A local sync is too cheap to wait for more: that took a tenth of the throughput. */
+  /** Never delay a commit: a local fsync is cheap, and waiting for more outputs reduced throughput by 10 %. */
   readonly quietMs = 0;
   readonly mayLose = false;
   private readonly journals: readonly Journal[];
   private readonly needsSync: (shard: number) => boolean;
 
-  /** `needsSync` is asked each time, because a shard whose policy is not `always` any more needs no sync. */
+  /**
+   * `needsSync` is evaluated on every check, because a shard's policy may change from `always` while an output waits.
+   */
   constructor(journals: readonly Journal[], needsSync: (shard: number) => boolean) {
     this.journals = journals;
     this.needsSync = needsSync;

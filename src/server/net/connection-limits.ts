@@ -1,11 +1,14 @@
-/** The settings that limit connections, as plain numbers for hot code. They are read again when settings change. */
+/**
+ * The settings that limit connections, cached as plain numbers for the hot path. They are refreshed when settings
+ * change.
+ */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
 import { replyLimitFor } from '../../engine/api/command-settings.ts';
 
-/** client-output-buffer-limit for one class of connections; Infinity where the setting is 0. */
+/** client-output-buffer-limit for one client class. A byte limit is Infinity if the setting is 0. */
 export interface OutputLimit {
   hardBytes: number;
   softBytes: number;
@@ -17,11 +20,11 @@ export interface ConnectionLimits {
   /** The settings client-query-buffer-limit and proto-max-bulk-len. */
   queryBytes: number;
   bulkBytes: number;
-  /** The limit for one reply, and for all unsent output of a client that has no hard limit. */
+  /** The maximum size of one reply, and of all unsent output of a client that has no hard limit. */
   replyBytes: number;
-  /** True with maxmemory. Keys are evicted for what a client leaves unread, so its replies are made in small steps. */
+  /** True if maxmemory is set. Unread output then causes key evictions, so replies are produced in smaller batches. */
   isFrugal: boolean;
-  /** A batch ends after this much output. */
+  /** A batch ends once it has produced this many bytes of output. */
   batchBytes: number;
   /** The output limits, indexed by OUTPUT_CLASS. */
   readonly output: readonly OutputLimit[];
@@ -30,13 +33,22 @@ export interface ConnectionLimits {
 /** The classes of connections, in the order of the setting client-output-buffer-limit. */
 export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 
-/** These limits apply until a client has logged in. The input limit fits the longest frame and one read. */
+/**
+ * The input and output limits for unauthenticated clients. The input limit fits the longest allowed frame plus one
+ * read.
+ */
 export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
-/** Some data commands need a few words of the heap for each argument. */
+/**
+ * The maximum number of arguments per command. It is bounded because some data commands need a few heap words per
+ * argument.
+ */
 export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
 const BATCH_BYTES = 1 << 20;
-/** A write of this size still costs far more than the event loop iterations between two batches. */
+/**
+ * The batch size limit with maxmemory. A write of this size still costs far more than the event loop iterations between
+ * two batches.
+ */
 const FRUGAL_BATCH_BYTES = 64 * 1024;
 
 /** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */

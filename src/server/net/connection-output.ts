@@ -1,4 +1,7 @@
-/** The unsent output of a client (in the outbox, in the kernel's queue, pending pushes), and the limits on it. */
+/**
+ * Tracks a client's unsent output (in the outbox, in the socket's write queue, and pending pushes), and checks the
+ * limits on it.
+ */
 
 import type { Session } from '../../engine/api/session/session.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
@@ -21,9 +24,9 @@ const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: 
 
 export interface OutputOwner {
   readonly session: Session;
-  /** True if the client has never been allowed to run commands. */
+  /** True if the client has never been authenticated, explicitly or as a default user without a password. */
   readonly isAnonymous: boolean;
-  /** Called when output has left the outbox or the kernel's queue. Must not write into the reply buffer. */
+  /** Called when output has left the outbox or the socket's write queue. Must not write to the reply buffer. */
   onOutputSent(): void;
   close(): void;
 }
@@ -59,39 +62,40 @@ export class ConnectionOutput implements OutputSink {
     this.limits = limits;
   }
 
-  /** The size of all output that the kernel has not taken. */
+  /** The total size of the output that the kernel has not accepted yet. */
   get bytes(): number {
     return this.writer.pendingBytes + this.owedBytes + this.pushes.bytes;
   }
 
-  /** The bytes that were written to the socket but not taken by the kernel, because the client does not read. */
+  /** The bytes that were written to the socket but not accepted by the kernel, because the client is not reading. */
   get pendingBytes(): number {
     return this.writer.pendingBytes;
   }
 
-  /** False for a short reply that leaves with this turn, which CLIENT LIST need not show. */
+  /** True if CLIENT LIST should show the output size. False for a short reply that is sent in this event loop turn. */
   get isWorthShowing(): boolean {
     return this.bytes > this.owedBytes || this.owedBytes >= MIN_SHOWN_BYTES || this.heldOutputs.length > 0;
   }
 
   /**
-   * True if so much is unsent that the client's commands should wait: PAUSE_BYTES in all, or more than a batch that it
-   * has not read.
+   * True if backpressure should pause the client's commands: more than PAUSE_BYTES are unsent in total, or more than
+   * one batch of output is pending on the socket.
    */
   get isBackedUp(): boolean {
     if (this.bytes > PAUSE_BYTES) return true;
-    // The output of a replica is the stream, which does not shrink if its acknowledgements wait.
+    // Exempt a connection that reads the replication stream: its output would not shrink if its acknowledgements were
+    // paused.
     return this.pendingBytes > this.limits.batchBytes && !this.owner.session.readsStream;
   }
 
   private get limit(): OutputLimit {
     const { isSubscriber, readsStream } = this.owner.session;
-    // The output of a replica waits in the stream, where its feed checks the limit.
+    // A replica's unsent output stays in the stream log, and its feed enforces the limit there.
     if (readsStream) return NO_LIMIT;
     return this.limits.output[isSubscriber ? OUTPUT_CLASS.pubsub : OUTPUT_CLASS.normal];
   }
 
-  /** Returns how many bytes may be added before the hard limit closes the client. The result may be negative. */
+  /** Returns how many bytes may be added before the hard limit disconnects the client. The result may be negative. */
   hardCapacity(): number {
     const { hardBytes } = this.limit;
     const { replyBytes } = this.limits;
@@ -109,13 +113,16 @@ export class ConnectionOutput implements OutputSink {
     return false;
   }
 
-  /** Returns true if the kernel's queue has changed since the last call. */
+  /** Returns true if the number of unsent bytes in the socket's write queue has changed since the last call. */
   hasMoved(): boolean {
     const last = this.lastUnsentBytes;
     return last !== (this.lastUnsentBytes = this.writer.unsentBytes);
   }
 
-  /** Tells a client that expects it that the limit is exceeded. The line cannot overtake unsent output. */
+  /**
+   * Sends an error about the exceeded output limit, if the client's state defines one (`outputLimitError`). Sends
+   * nothing if other output is unsent, because the error must not overtake it.
+   */
   reportLimit(): void {
     const error = this.owner.session.stateList.find((state) => state.outputLimitError !== null)?.outputLimitError;
     if (error === undefined || this.bytes > 0 || this.closed) return;
@@ -126,7 +133,7 @@ export class ConnectionOutput implements OutputSink {
   send(buf: Buffer, start: number, end: number): boolean {
     this.counters[COUNTER.netOutputBytes] += end - start;
     this.counters[COUNTER.writesProcessed]++;
-    // The record of a closed connection may be that of another one already.
+    // The client record of a closed connection may already have been reused by another connection.
     if (!this.closed) this.clientRecords.countSent(this.owner.session.record, end - start);
     return this.writer.write(buf, start, end);
   }

@@ -1,4 +1,4 @@
-/** What a connection needs of its worker. */
+/** The interface between a connection and its worker. */
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
@@ -16,7 +16,7 @@ import type { InputBuffers } from './input-buffers.ts';
 import type { Outbox } from './outbox.ts';
 import type { ReleasedSocket } from './transport.ts';
 
-/** What the connections of a worker share. */
+/** The worker components that all connections of a worker share. */
 export interface ConnectionThread {
   readonly host: Pick<Host, 'soon' | 'guard'>;
   readonly dispatcher: Dispatcher;
@@ -33,12 +33,12 @@ export interface ConnectionThread {
   readonly batchClock: BatchClock;
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
   readonly loadMeter: { recordBatch(connection: Connection, ms: number): void };
-  /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
+  /** Transfers a connection and its unparsed input to worker `to`. Called instead of `forget`. */
   sendAway(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void;
-  /** Returns the monotonic time in ms, and brings `limits` up to date. */
+  /** Returns the monotonic time in ms, and refreshes `limits`. */
   readClock(): number;
   /** Called once when the connection has closed. */
   forget(session: Session): void;
-  /** Logs the client's line of CLIENT LIST between two texts. */
+  /** Logs the client's CLIENT LIST line, prefixed by `before` and followed by `after`. */
   logClosing(session: Session, before: string, after: string): void;
 }

@@ -1,27 +1,29 @@
 /**
- * One client connection: parses its input, runs its commands through the dispatcher, gives the replies to the outbox.
+ * One client connection: parses its input, runs its commands through the dispatcher, and passes the replies to the
+ * outbox.
  *
  *   read buffer ──► onBytes ──► run ──► runCommands ──► endBatch ──► outbox ──► socket
  *                      │         │                         │
  *                      ▼         ▼                         ▼
  *                  UnparsedInput: partial frame, or commands that must wait ──► resume ──► run
  *
- * Input is parsed in the worker's read buffer. Only what cannot run yet is copied
+ * Input is parsed in place in the worker's read buffer. Only input that cannot run yet is copied
  * (rule "waiting clients own their input").
  *
- * A batch ends after `limits.batchBytes` of replies or when its timer says so, and continues in a later event loop
- * iteration. No command runs while one is parked, or while the client is throttled by much unsent output (`isPaused`).
+ * A batch ends after `limits.batchBytes` of replies or when its time limit expires, and the remaining input runs in a
+ * later event loop iteration. No command runs while an earlier command is parked, or while the client is throttled
+ * because of unsent output (`isPaused`).
  *
- * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input
- * whenever the client may have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
+ * Many clients send a whole pipeline before they read the first reply. So a paused connection keeps reading, up to
+ * client-query-buffer-limit, whenever the client may need to finish sending first (`acceptsInput`).
  *
- * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left
- * (`isLeaving`).
+ * A connection that is to move to another worker pauses as soon as its session is neutral (`Session.isNeutral`), and
+ * moves once its output has been sent (`isLeaving`).
  *
- * Invariant 1: once the output is backed up, commands add no more of it than there is unparsed input, plus a batch and
- *              one reply.
- * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output
- *              that leaves the outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
+ * Invariant 1: once the output is backed up, commands add at most as much output as there is unparsed input, plus one
+ * batch and one reply.
+ * Invariant 2: a paused connection is always resumed by some event: the reply to the parked command, more input, or
+ * output leaving the outbox or the socket's write queue. If there is only a backlog of commands, `resume` is scheduled.
  */
 
 import { ERR } from '../../engine/api/errors.ts';
@@ -44,7 +46,7 @@ import { UnparsedInput } from './unparsed-input.ts';
 /** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
 const COMMANDS_PER_CLOCK = 64;
 
-/** The destination of a connection that does not move. */
+/** The value of `destination` while no move is requested. */
 const STAYS = -2;
 
 /** Serves one client on a worker: runs its commands in order, and enforces its input and output limits. */
@@ -57,13 +59,13 @@ export class Connection implements Peer, OutputOwner {
   readonly output: ConnectionOutput;
   /** True if the connection closes as soon as its output has been sent. */
   private ending = false;
-  /** True if the client will send nothing more. */
+  /** True once the client has closed its sending side (EOF). */
   private inputEnded = false;
   private resuming = false;
   private resumeScheduled = false;
-  /** True while the output is backed up. */
+  /** True while the output is backed up (see ConnectionOutput.isBackedUp). */
   private draining = false;
-  /** True if the unparsed input may begin with a whole command. */
+  /** True if the unparsed input may begin with a complete command. */
   private hasBacklog = false;
   /** The size of the parked command's arguments. */
   private parkedBytes = 0;
@@ -89,7 +91,10 @@ export class Connection implements Peer, OutputOwner {
     session.peer = this;
   }
 
-  /** RESET does not make a client anonymous again, because it may still have long replies to read. */
+  /**
+   * True until the client is first authenticated. RESET does not make it anonymous again, because it may still have
+   * long replies to read.
+   */
   get isAnonymous(): boolean {
     return !(this.hasLoggedIn ||= this.session.authenticated || this.session.server.users.isOpen);
   }
@@ -107,7 +112,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.isPaused) {
       this.append(buf, start, end);
       this.hasBacklog = true;
-      // A client that sends is not idle.
+      // Update the last-activity time, so that a client that is sending does not hit the idle timeout.
       this.session.nowMs = this.thread.readClock();
       this.recordSizes();
       if (!this.isPaused) this.runInput();
@@ -139,9 +144,10 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True while commands wait because much output is unsent. They run nevertheless if the client does not read and has
-   * sent more than this output: then their replies take no more memory than their input would. The input may use half
-   * of client-query-buffer-limit for this; the other half is for a frame that is not complete.
+   * True while commands are paused because of unsent output (backpressure). Exception: they run if the client is not
+   * reading and its buffered input exceeds its unsent output, because the replies then take no more memory than the
+   * input would. They also run once the input exceeds half of client-query-buffer-limit; the other half is reserved for
+   * an incomplete frame.
    */
   private get isThrottled(): boolean {
     if (!this.draining) return false;
@@ -150,21 +156,25 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True if the socket should be read, even if no command can run. That is necessary where the client may have to send
-   * more before anything else happens: while it does not read its output, and while its command blocks, because another
-   * connection of the same program may have to unblock it. Also, a blocked client that disconnects must be noticed, or
-   * it would be served an element that is then lost. All other pauses end by themselves.
+   * True if the socket should be read, even if no command can run. This avoids deadlocks with clients that must finish
+   * sending before anything else happens: while the client is not reading its output, and while its command is blocked,
+   * because another connection of the same program may have to unblock it. Reading also detects that a blocked client
+   * has disconnected; otherwise it would be served an element that is then lost. All other pauses end without further
+   * input.
    */
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
     const { session } = this;
     if (session.isBlocked) return true;
-    // The replies of another node wait for the client to read.
+    // Replies proxied from another node are stalled until the client reads, so keep reading its input.
     if (session.parked) return session.isProxied && this.output.pendingBytes > 0;
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
   }
 
-  /** Keeps the rest of a batch. If there is no memory for it, the connection ends; with `answers` after an error. */
+  /**
+   * Stores the unprocessed rest of a batch as unparsed input. If the allocation fails, closes the connection, after
+   * sending an error reply if `answers` is set.
+   */
   private keep(buf: Buffer, start: number, end: number, answers = false): void {
     const isBrief = this.hasBacklog && !this.thread.limits.isFrugal;
     try {
@@ -191,12 +201,12 @@ export class Connection implements Peer, OutputOwner {
     else this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client whose input gets no memory: ', '');
   }
 
-  /** The length of the partial frame, as far as it is known and allowed. */
+  /** The known length of the partial frame, capped at client-query-buffer-limit. */
   private get frameBytes(): number {
     return Math.min(this.reader.needBytes, this.thread.limits.queryBytes);
   }
 
-  /** Closes the connection if `more` bytes would exceed client-query-buffer-limit. */
+  /** Closes the connection if `more` additional input bytes would exceed client-query-buffer-limit. */
   private checkInput(more: number): void {
     const maxBytes = this.isAnonymous ? MAX_ANONYMOUS_INPUT_BYTES : this.thread.limits.queryBytes;
     if (this.input.bytes + more + this.parkedBytes > maxBytes) this.closeOverInput();
@@ -209,16 +219,17 @@ export class Connection implements Peer, OutputOwner {
     if (buf !== null) this.run(buf, start, end);
   }
 
-  /** Runs a batch: the commands of buf[pos, end). Keeps what is left over. */
+  /** Runs the commands in buf[pos, end) as one batch, and stores any remainder as unparsed input. */
   private run(buf: Buffer, pos: number, end: number): void {
     const { thread, session } = this;
-    // Earlier pushes leave before the replies of these commands.
+    // Deliver pending pushes first, so that they precede the replies to these commands.
     if (session.isSubscriber || session.tracking !== null) {
       thread.pushes.catchUp();
       thread.batchClock.expire();
     }
     if (this.closed) return;
-    // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
+    // CLIENT KILL may already have replied while its wake-up has not reached this worker yet, so check the flag before
+    // running input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
     this.hasBacklog = false;
@@ -231,14 +242,17 @@ export class Connection implements Peer, OutputOwner {
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end, true);
     else if (buf === this.input.buf) this.input.drop();
-    // Commands queued by MULTI count as input.
+    // Commands queued by MULTI count towards client-query-buffer-limit.
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
       this.closeOverInput();
     this.endBatch(start);
     thread.dispatcher.publish();
   }
 
-  /** Parses and dispatches until the input is used up or the batch must end. Returns where the rest begins. */
+  /**
+   * Parses and dispatches commands until the input is consumed or the batch must end. Returns the offset of the
+   * remaining input.
+   */
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
@@ -282,7 +296,8 @@ export class Connection implements Peer, OutputOwner {
           this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
           return pos;
         }
-        // A new reading of the clock also brings the settings that CONFIG SET has changed.
+        // Force a clock reading before the next command. The reading also picks up settings that CONFIG SET has
+        // changed.
         if (ctx.hasWorkedLong || settings.needsRefresh) {
           if (settings.needsRefresh) thread.batchClock.expire();
           ctx.openBudget = null;
@@ -302,7 +317,7 @@ export class Connection implements Peer, OutputOwner {
         }
       }
       reader.authenticated = open || session.authenticated;
-      // After a login the rest of the batch has the limits of a user.
+      // The client has just authenticated: restart, so that the rest of the batch runs with the normal limits.
       if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
     }
     return pos;
@@ -321,12 +336,13 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * Called while a slow script of another client runs on this thread: reads the socket, and sends the replies at once.
-   * A command that has to wait for the end of the script is kept, with all input after it.
+   * Serves this connection while another client's slow script blocks this thread: reads the socket, and sends the
+   * replies immediately. A command that must wait for the script to finish is buffered, together with all input after
+   * it.
    */
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, output, socket } = this;
-    // The connection cannot move before the script ends, and it may bring SCRIPT KILL.
+    // Cancel a pending move: it cannot complete before the script ends, and this connection may send SCRIPT KILL.
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
@@ -347,7 +363,7 @@ export class Connection implements Peer, OutputOwner {
     this.scheduleResume();
   }
 
-  /** Runs the commands of buf[0, end) that need not wait for the script. Returns where the rest begins. */
+  /** Runs the commands in buf[0, end) that need not wait for the script. Returns the offset of the remaining input. */
   private runInScript(buf: Buffer, end: number, args: Args): number {
     const { session, thread, reader } = this;
     reader.maxBulkBytes = thread.limits.bulkBytes;
@@ -376,17 +392,20 @@ export class Connection implements Peer, OutputOwner {
       reply.rewind(start);
       this.closeOverOutput();
     }
-    // Other clients may cache the same keys: their invalidations leave before this reply.
+    // Other clients may cache the same keys, so send their invalidation messages before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
     outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
     this.recordOutput();
     if (!this.closed) this.thread.clientRecords.countCommands(this.session.record, this.session.takeNewCommands());
-    // MULTI, WATCH and subscriptions use memory, too.
+    // Enforce maxmemory-clients after every batch, because MULTI, WATCH and subscriptions also use client memory.
     this.thread.clientMemory.enforce(this.session.nowMs);
     if (this.hasBacklog || this.isLeaving) this.scheduleResume();
   }
 
-  /** Called after the amount of output has changed. */
+  /**
+   * Updates the backpressure state, the soft limit and the reported buffer sizes. Call it after the amount of output
+   * has changed.
+   */
   private recordOutput(): void {
     const { bytes } = this.output;
     if (bytes > this.thread.limits.batchBytes && this.output.isBackedUp) this.draining = true;
@@ -396,7 +415,7 @@ export class Connection implements Peer, OutputOwner {
       this.recordSizes();
   }
 
-  /** Shows the sizes of the buffers in CLIENT LIST. */
+  /** Publishes the buffer sizes for CLIENT LIST, and enforces maxmemory-clients. */
   private recordSizes(): void {
     if (this.closed) return;
     const { bytes: queryBytes, freeBytes: queryFreeBytes } = this.input;
@@ -428,7 +447,8 @@ export class Connection implements Peer, OutputOwner {
     if (tracks) this.takeInvalidations();
     else this.takePushes();
     this.endBatch(start, !tracks);
-    // If this reply throttles the client, the commands behind it must still run before the connection ends.
+    // Mark the buffered input as a backlog: if this reply throttles the client, the commands after it must still run
+    // before the connection closes.
     if (this.input.buf !== null) this.hasBacklog = true;
     this.resume();
   }
@@ -444,7 +464,7 @@ export class Connection implements Peer, OutputOwner {
   waits(): void {
     this.socket.checkForEnd();
     this.endIfDone();
-    // Pushes waited for the command's reply, which may now take long.
+    // Send the pushes that were deferred until the command's reply, because that reply may now take a long time.
     this.flushPushes();
     if (this.acceptsInput) this.socket.resume();
   }
@@ -463,7 +483,7 @@ export class Connection implements Peer, OutputOwner {
 
   flushPushes(): void {
     const { pushes } = this.output;
-    // The pending reply may contain the old value of an invalidated key, so it leaves first
+    // Defer the pushes until after the pending reply, which may contain the old value of an invalidated key
     // (rule "durable before visible").
     if (this.session.parked && !this.session.waitsUnserved) return pushes.copyShared();
     const { shared, sharedStart, bytes } = pushes;
@@ -486,9 +506,9 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * Client-side caching: puts the latest invalidations after the last reply. So they leave with the first reply that
-   * can show the change, no matter which client made it. Before the reply, they might overtake a value that the same
-   * command has read.
+   * Client-side caching: appends the latest invalidation messages after the last reply. They are thus sent together
+   * with the first reply that can reflect the change, whichever client made it. If they preceded the reply, they could
+   * overtake a value that the same command has read.
    */
   private takeInvalidations(): void {
     this.thread.pushes.gather();
@@ -510,7 +530,7 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- pause and resume
 
-  /** Runs the unparsed input, then reads the socket again. */
+  /** Runs the unparsed input, then resumes reading from the socket. */
   resume(): void {
     if (this.resuming || this.closed) return;
     this.resuming = true;
@@ -528,7 +548,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.ending) return this.endAfterOutput();
     if (this.destination !== STAYS) this.scheduleResume();
     if (this.closed || !this.draining) return;
-    // A client that reads is not idle.
+    // Update the last-activity time, so that a client that is reading does not hit the idle timeout.
     this.session.nowMs = this.thread.readClock();
     if (!this.output.isBackedUp) this.draining = false;
     // Resume later, because the caller still has output of other connections to send.
@@ -541,7 +561,10 @@ export class Connection implements Peer, OutputOwner {
     this.thread.host.soon(this.resumeNextIteration);
   }
 
-  /** An immediate that is set during a read runs before other sockets are read, so this waits for a second one. */
+  /**
+   * Defers `resume` by a second immediate, because an immediate scheduled during a read runs before other sockets are
+   * read.
+   */
   private readonly resumeNextIteration = (): void => {
     this.thread.host.soon(this.resumeNow);
   };
@@ -555,7 +578,7 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- moving to another worker
 
-  /** True if the connection can move now, or when its command or transaction has ended. */
+  /** True if the connection can move to another worker, either now or after its current command or transaction. */
   get canMove(): boolean {
     const { session } = this;
     return (
@@ -563,7 +586,10 @@ export class Connection implements Peer, OutputOwner {
     );
   }
 
-  /** Has the connection move to `worker` as soon as its session is neutral. */
+  /**
+   * Schedules a move to `worker`, which happens as soon as the session is neutral (`Session.isNeutral`). Does nothing
+   * if the connection cannot move.
+   */
   moveTo(worker: number): void {
     if (!this.canMove) return;
     this.destination = worker;
@@ -571,8 +597,8 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True if the move waits only for replies to leave the outbox. A client that does not read them may have to send more
-   * first, so its connection does not pause.
+   * True if a requested move waits only for the outbox to send the replies. False while output is pending on the
+   * socket: a client that is not reading may need to send more first, so its connection must not pause.
    */
   private get isLeaving(): boolean {
     if (this.destination === STAYS || !this.session.isNeutral) return false;
@@ -593,14 +619,14 @@ export class Connection implements Peer, OutputOwner {
     this.thread.sendAway(session, released, unparsed, destination);
   }
 
-  /** Takes the input that the previous worker has not run. */
+  /** Continues a moved connection with the input that its previous worker has not run. */
   continueWith(unparsed: Buffer): void {
     this.append(unparsed, 0, unparsed.length);
     this.hasBacklog = true;
     this.scheduleResume();
   }
 
-  // ---- end
+  // ---- closing
 
   /** Called when the client has closed its side. Its commands are still answered. */
   onEnd(): void {
@@ -614,7 +640,10 @@ export class Connection implements Peer, OutputOwner {
     if (this.ending || (this.inputEnded && !this.session.parked && !this.hasBacklog)) this.endAfterOutput();
   }
 
-  /** Closes as soon as the kernel has taken all output; `onOutputSent` calls this again. */
+  /**
+   * Closes the connection as soon as the kernel has accepted all output. Until then, `onOutputSent` calls this method
+   * again.
+   */
   endAfterOutput(): void {
     this.ending = true;
     this.socket.flush();
@@ -625,7 +654,8 @@ export class Connection implements Peer, OutputOwner {
 
   /** Closes now, without sending the rest of the output. */
   close(): void {
-    // This comes first, so that CLIENT LIST no longer shows the client when it sees the end.
+    // Unregister first, so that CLIENT LIST no longer shows the client by the time the client sees the connection
+    // close.
     this.onClose();
     this.socket.destroy();
   }
@@ -675,15 +705,18 @@ export class Connection implements Peer, OutputOwner {
     this.close();
   }
 
-  /** Periodically closes an idle or slow client, and updates CLIENT LIST. `timeoutSeconds` is the setting. */
+  /**
+   * Periodic check: closes the connection if it is idle or over its output limits, and updates its CLIENT LIST sizes.
+   * `timeoutSeconds` is the setting `timeout`.
+   */
   sweep(nowMs: number, timeoutSeconds: number): void {
     const { session, output } = this;
     output.sweep();
     this.socket.checkForEnd();
-    // A client that takes its output is not idle, however slow it is.
+    // A client that is reading its output, however slowly, is not idle.
     if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
     if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
-    // The settings may have changed.
+    // Check the output limits again, because the settings may have changed.
     if (output.hardCapacity() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
     this.recordSizes();
   }

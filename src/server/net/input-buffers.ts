@@ -1,30 +1,32 @@
 /**
- * Buffers for unparsed input, which all connections of a worker reuse. A client that sends a long pipeline or long
- * values leaves something over with every read, and V8 lets 64 MB of such buffers pile up before it frees any.
+ * A pool of buffers for unparsed input, shared by all connections of a worker. A client that sends a long pipeline or
+ * large values leaves a remainder after every read, and without reuse V8 would accumulate 64 MB of such buffers before
+ * freeing any.
  */
 import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
-/** The size of the short buffer, which fits the rest of a usual frame. */
+/** The size of the small buffer, which fits the remainder of a typical frame. */
 const SHORT_BYTES = 512;
-/** This size fits everything that a batch can leave over. */
+/** A buffer of this size fits any remainder of a batch. */
 const LONG_BYTES = 512 * 1024;
 const LONG_FROM_BYTES = 8 * 1024;
 const MAX_REUSED_BYTES = 4 * 2 ** 20;
 const MAX_SPARE_BYTES = 2 * MAX_REUSED_BYTES;
 
 /**
- * Rounds a size above SHORT_BYTES up to one of four steps per doubling, so that frames of similar sizes share buffers.
+ * Rounds a size above SHORT_BYTES up to its size class. There are four classes per power of two, so that frames of
+ * similar sizes reuse the same buffers.
  */
 function capacityFor(bytes: number): number {
   const step = 1 << (29 - Math.clz32(bytes - 1));
   return Math.ceil(bytes / step) * step;
 }
 
-/** Lends out buffers with `take`, and keeps up to 8 MiB of those that come back through `give`. */
+/** A buffer pool: `take` returns a buffer, and `give` retains up to 8 MiB of released buffers for reuse. */
 export class InputBuffers {
   private short: Buffer | null = null;
-  /** The spare memory, by its length. */
+  /** The free lists, keyed by buffer capacity. */
   private readonly spare = new Map<number, ArrayBufferLike[]>();
   private spareBytes = 0;
   private wasNeeded = false;
@@ -36,8 +38,8 @@ export class InputBuffers {
   }
 
   /**
-   * Returns a buffer of at least `bytes` bytes. `isBrief` means that it will be released soon, so it may be much longer
-   * than necessary.
+   * Returns a buffer of at least `bytes` bytes. `isBrief` means that the buffer will be released soon, so an oversized
+   * buffer is acceptable.
    */
   take(bytes: number, isBrief: boolean): Buffer {
     if (bytes <= SHORT_BYTES) {
@@ -54,13 +56,16 @@ export class InputBuffers {
     return Buffer.from(memory ?? newBuffer(capacity).buffer, 0, length);
   }
 
-  /** Returns a buffer for a huge frame, which is never reused (lasting-buffers.ts). */
+  /** Allocates a buffer for a huge frame. Such a *lasting* buffer is never reused (lasting-buffers.ts). */
   takeLasting(bytes: number): Buffer {
     this.onLasting(bytes);
     return lastingBuffer(bytes);
   }
 
-  /** Takes back a buffer from `take` or `takeLasting`. Nothing may use its bytes afterwards, unless it is lasting. */
+  /**
+   * Releases a buffer obtained from `take` or `takeLasting`. Its contents must not be used afterwards, unless it came
+   * from `takeLasting`.
+   */
   give(buffer: Buffer): void {
     if (buffer.length === SHORT_BYTES) this.short = buffer;
     else if (buffer.length <= MAX_REUSED_BYTES && !isLasting(buffer)) this.keep(buffer.buffer);
@@ -70,7 +75,7 @@ export class InputBuffers {
     const capacity = memory.byteLength;
     const alike = this.spare.get(capacity) ?? [];
     if ((alike.length + 1) * capacity > MAX_SPARE_BYTES) return;
-    // Buffers of other sizes make room, because the sizes that clients send change.
+    // If the pool is full, drop the buffers of all other sizes, because the sizes that clients send change over time.
     if (this.spareBytes + capacity > MAX_SPARE_BYTES) {
       this.spare.clear();
       this.spareBytes = alike.length * capacity;

@@ -20,16 +20,16 @@ export function uringError(): string | null {
 }
 
 /**
- * Returns true if `io-backend auto` should try io_uring. Where Node.js or the system lack it, that is not worth a line
- * in the log.
+ * Returns true if `io-backend auto` should try io_uring. If the OS or the Node.js version cannot support it at all,
+ * there is no attempt and no log message.
  */
 export function mayHaveUring(): boolean {
   return process.platform === 'linux' && isBuiltin('node:ffi');
 }
 
 /**
- * Creates the transport of a worker. If this worker cannot have the io_uring that the process has, it tells `warn` and
- * does without.
+ * Creates a worker's transport. If the process uses io_uring but this worker cannot set it up, calls `warn` and falls
+ * back to Node.js sockets.
  */
 export function createTransport(
   host: Host,

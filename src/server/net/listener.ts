@@ -1,20 +1,21 @@
 /**
- * Listening sockets: TCP on the acceptor, the Unix socket on a worker. All are `exclusive`: otherwise the workers of
- * node:cluster would share one socket, also for port 0, and a client would reach any of their servers.
+ * Listening sockets: TCP on the acceptor, the Unix socket on a worker. All are opened with `exclusive`. Otherwise the
+ * worker processes of node:cluster would share one socket, even for port 0, and a client could reach any of their
+ * servers.
  */
 import { chmodSync, chownSync, readFileSync } from 'node:fs';
 import net from 'node:net';
 import { systemClock } from '../../env/clock.ts';
 import { listenInTwoSteps } from './node-internals/unix-binding.ts';
 
-/** Gets each new connection, paused and unread. */
+/** Receives each new connection, paused and not yet read. */
 type Accept = (socket: net.Socket) => void;
 type Warn = (text: string) => void;
 
 export interface ListenOptions {
-  /** The setting `bind`: an address that begins with '-' may fail. */
+  /** The addresses of the setting `bind`. An address prefixed with '-' is skipped if it is unavailable. */
   bind: readonly string[];
-  /** The port, or 0 for a free one, which is then the same for all addresses. */
+  /** The port, or 0 for an ephemeral port, which is then used for all addresses. */
   port: number;
   backlog: number;
   /** The delay of TCP keepalive, or 0 to turn it off. */
@@ -41,7 +42,7 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
       accept,
     );
     try {
-      // `*` and `::*` listen side by side.
+      // Set `ipv6Only`, so that `*` and `::*` can both bind the same port.
       const ipv6Only = host.includes(':');
       await listen(server, () => server.listen({ host, port, backlog, ipv6Only, exclusive: true }), warn);
       servers.push(server);
@@ -58,9 +59,9 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
 
 export interface SocketFile {
   path: string;
-  /** The permissions, or 0 for those that the umask leaves. */
+  /** The file mode, or 0 to use the default given by the umask. */
   mode: number;
-  /** The name or number of the group, or '' for that of the process. */
+  /** The group name or gid, or '' for the group of the process. */
   group: string;
 }
 
@@ -80,7 +81,10 @@ export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): 
   return server;
 }
 
-/** Sets group and mode of the socket's file before it listens: a client that came earlier would stay connected. */
+/**
+ * Binds the Unix socket, sets the file's group and mode, and only then listens. Otherwise an unauthorized client could
+ * connect in between and stay connected.
+ */
 function listenWithRights(server: net.Server, { path, mode, group }: SocketFile): void {
   listenInTwoSteps(server, path, () => {
     if (group !== '') chownSync(path, -1, groupNumber(group));
@@ -104,8 +108,8 @@ function listen(server: net.Server, begin: () => void, warn: Warn): Promise<void
 const ACCEPT_ERRORS_EVERY_MS = 1000;
 
 /**
- * Logs at most one error a second. The socket continues to listen after an error, for instance when no file descriptors
- * are left.
+ * Logs accept errors, at most one per second. The socket keeps listening after an error, such as running out of file
+ * descriptors.
  */
 function logAcceptErrors(server: net.Server, warn: Warn): void {
   let nextMs = 0;
@@ -118,8 +122,8 @@ function logAcceptErrors(server: net.Server, warn: Warn): void {
 }
 
 /**
- * Returns the number of a group. Node.js has no call for that, and a process with this much address space cannot start
- * a program that has.
+ * Resolves a group name or number to a gid by parsing /etc/group. Node.js has no API for this, and a process that has
+ * reserved this much address space cannot spawn a helper program.
  */
 function groupNumber(group: string): number {
   if (/^\d+$/.test(group)) return Number(group);

@@ -6,13 +6,15 @@ import type { LoadReport } from '../threads/routing-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Transport } from './transport.ts';
 
-/** How often a worker reports, and the acceptor decides. */
+/** The interval at which workers report their load and the acceptor makes routing decisions. */
 export const ROUND_MS = 100;
 /** The estimated time of a batch's system calls, which its measured time does not include. */
 const SOCKET_MS = 0.005;
-/** A report names at most this many connections. */
+/** A load report lists at most this many connections. */
 const MAX_REPORTED = 256;
-/** The share of commands that must meet a busy latch, or be forwarded, for a worker to count as contended. */
+/**
+ * A worker counts as contended if more than this fraction of its commands encountered a busy latch or were forwarded.
+ */
 const CONTENDED_SHARE = 0.0002;
 
 /** Adds up the time that each connection of a worker spends in batches, and turns it into load reports. */
@@ -21,10 +23,10 @@ export class LoadMeter {
   isOn = false;
   private readonly counters: Float64Array;
   private readonly transport: Pick<Transport, 'waitedMs' | 'waits'>;
-  /** Connections with batches since the last report. */
+  /** The connections that have run a batch since the last report. */
   private active: Connection[] = [];
   private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
-  /** The time of all batches since `countLoop`, and the totals of the event loop at that call. */
+  /** The total duration of the batches since the last `countLoop`, and the event loop's totals at that call. */
   private batchMs = 0;
   private counted = { cycles: 0, activeMs: 0 };
 
@@ -42,8 +44,8 @@ export class LoadMeter {
   }
 
   /**
-   * Adds the work of the event loop since the last call to the counters. A wait inside the transport ends a cycle, as
-   * one in the loop does.
+   * Adds the event loop's cycles and active time since the last call to the counters. A wait inside the transport
+   * counts as the end of a cycle, like a wait in the event loop.
    */
   countLoop(): void {
     const { counters, counted, transport } = this;

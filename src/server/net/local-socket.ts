@@ -1,13 +1,13 @@
 /**
- * What stands for a client's socket where the client is this process itself: the port of a feature, or the program
- * around an embedded server.
+ * Receives the replies of an in-process client, which has no socket: a feature's port, or the host program of an
+ * embedded server.
  */
 import type { Session } from '../../engine/api/session/session.ts';
 
 export interface ReplySink {
   /**
-   * Receives buf[start, end), which are whole replies. Returns true if it is done with the bytes, or false if it keeps
-   * them until `taken`.
+   * Receives buf[start, end), which contains complete replies. Returns true if the buffer may be reused, or false if
+   * the sink retains the bytes until it calls `CommandConnection.taken`.
    */
   onReplies(buf: Buffer, start: number, end: number): boolean;
   /** Called when the server has closed the connection. No more replies will come. */
@@ -16,28 +16,33 @@ export interface ReplySink {
 
 export interface CommandConnection {
   readonly session: Session;
-  /** Runs the commands of buf[start, end), which are whole frames. Their replies may come at once, or later. */
+  /**
+   * Runs the commands in buf[start, end), which must be complete frames. Their replies may arrive synchronously or
+   * later.
+   */
   run(buf: Buffer, start: number, end: number): void;
-  /** Reports that the sink has used `bytes` of the bytes that it kept. */
+  /** Reports that the sink has consumed `bytes` of the bytes that it retained. */
   taken(bytes: number): void;
   close(): void;
 }
 
-/** What a connection writes its output to. */
+/** The destination of a connection's output. */
 export interface OutputWriter {
-  /** Bytes that the other side has not taken yet. */
+  /** The number of written bytes that the receiver has not accepted yet. */
   readonly pendingBytes: number;
-  /** The same as `pendingBytes`, but as exact as possible. */
+  /**
+   * Like `pendingBytes`, but excludes the part of an unfinished write that was already accepted, where that is known.
+   */
   readonly unsentBytes: number;
   /** Writes buf[start, end). Returns true if the buffer may be reused. */
   write(buf: Buffer, start: number, end: number): boolean;
-  /** Called every second. */
+  /** Runs periodic checks, such as detecting a lost write. Called every second. */
   sweep(): void;
-  /** Closes the connection. The other side has taken all pending bytes. */
+  /** Closes the connection. The receiver must have accepted all pending bytes. */
   end(): void;
 }
 
-/** The socket of a connection that the kernel does not know. See ClientSocket for the methods. */
+/** An in-process replacement for the socket of a connection. See ClientSocket for the methods. */
 export abstract class LocalSocket implements OutputWriter {
   pendingBytes = 0;
   /** Called when no bytes are pending any more. */
@@ -95,7 +100,7 @@ export class SinkSocket extends LocalSocket {
     if (this.pendingBytes === 0 && this.isOpen) this.onDrain();
   }
 
-  /** Does nothing. Commands can always be sent, because the connection keeps those that cannot run yet. */
+  /** Does nothing: input is never paused, because the connection buffers the commands that cannot run yet. */
   resume(): void {}
 
   destroy(): void {

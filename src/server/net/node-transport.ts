@@ -1,14 +1,14 @@
 /**
- * Serves the sockets of a worker through the event loop of Node.js. It works everywhere.
+ * Serves a worker's sockets through the Node.js event loop. This transport works on every platform.
  *
- *   read of a socket ──► short: copied, waits for the others ──► turn, after all reads of the iteration ──► tasks: replies leave
- *                    └─► long: runs at once, after those that wait
+ *   socket read ──► short: copied and queued ──► turn, after all reads of the iteration ──► tasks: replies are sent
+ *               └─► long: runs immediately, after the queued reads
  *
- * The commands of a turn run without a system call between them, and their keys are prefetched together. A lone client
- * has nobody to wait for, so its turn runs inside its read.
+ * The commands of one event loop turn run without system calls in between, and their keys are prefetched together. If
+ * only one client is active, there are no other reads to wait for, so its commands run inside its read callback.
  *
- * Invariant: a socket has at most one waiting read, and its later bytes, its end and its close reach the sink after
- * that read.
+ * Invariant: a socket has at most one queued read, and its later bytes, its EOF and its close reach the sink after that
+ * read.
  */
 import type { Socket } from 'node:net';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
@@ -16,18 +16,18 @@ import type { Host } from '../../env/host.ts';
 import { adoptSocket, type ByteSink, isEncrypted, type ReadBuffer } from './socket-adoption.ts';
 import { ClientSocket, NO_TURN_LISTENER, type ReleasedSocket, type Transport, TurnTasks } from './transport.ts';
 
-/** This many reads may wait for a turn. */
+/** The maximum number of reads queued for one event loop turn. */
 const MAX_READS = 64;
-/** A client is alone after this many reads in a row. */
+/** A client counts as the only active one after this many consecutive reads from its socket. */
 const LONE_READS = 8;
 
-/** One worker's Transport. Sockets with TLS bypass the gathering of reads. */
+/** The Node.js Transport of one worker. Reads from node:tls sockets are not queued. */
 export class NodeTransport implements Transport {
   readonly name = 'node';
   readonly waitedMs = 0;
   readonly waits = 0;
   listener = NO_TURN_LISTENER;
-  /** Holds the reads that wait, one after the other. */
+  /** Stores the bytes of the queued reads contiguously. */
   readonly gathered = Buffer.allocUnsafeSlow(MAX_READS * MAX_VIEW_COPY);
   private readonly gatheredView = new DataView(this.gathered.buffer);
   private gatheredEnd = 0;
@@ -35,7 +35,9 @@ export class NodeTransport implements Transport {
   private readonly waiting: (GatheringSocket | null)[] = new Array(MAX_READS).fill(null);
   private waitingCount = 0;
   private readonly tasks = new TurnTasks();
-  /** True while a turn is scheduled or runs its commands, so that it will run new tasks. */
+  /**
+   * True while a turn is scheduled or is running its commands, in which case that turn will also run newly added tasks.
+   */
   private hasTurn = false;
   private lastReader: GatheringSocket | null = null;
   private readsInRow = 0;
@@ -77,7 +79,7 @@ export class NodeTransport implements Transport {
       this.deliver();
       socket.holdsBytes = false;
       const readsOn = socket.sink.onBytes(buf, start, end);
-      // Its earlier read may have paused it.
+      // Delivering the socket's earlier, queued read may have paused the socket.
       if (readsOn && hasRead) socket.resume();
       return readsOn;
     }
@@ -93,7 +95,8 @@ export class NodeTransport implements Transport {
     this.hasTurn = true;
     const readsOn = sink.onBytes(buf, start, end);
     this.hasTurn = false;
-    // A task may resume the socket, and the result of this read would stop it again.
+    // If this read pauses the socket, defer the tasks: a task may resume the socket, and the return value of this read
+    // would pause it again.
     if (readsOn) this.tasks.run();
     else this.scheduleTurn();
     return readsOn;
@@ -111,7 +114,7 @@ export class NodeTransport implements Transport {
     this.tasks.run();
   };
 
-  /** Passes the reads that wait to their connections, which run commands. */
+  /** Passes the queued reads to their connections, which run the commands. */
   deliver(): void {
     const { waiting, waitingCount, gathered } = this;
     if (waitingCount === 0) return;
@@ -125,19 +128,25 @@ export class NodeTransport implements Transport {
     this.waitingCount = this.gatheredEnd = 0;
   }
 
-  /** Lets go of a socket that has closed. */
+  /** Drops the reference to a socket that has closed or moved. */
   forget(socket: GatheringSocket): void {
     if (this.lastReader === socket) this.lastReader = null;
   }
 }
 
-/** A socket whose short reads wait for the turn. It stands between Node.js and the connection. */
+/**
+ * A socket whose short reads are queued until the event loop turn. It sits between the Node.js socket and the
+ * connection.
+ */
 class GatheringSocket extends ClientSocket implements ByteSink {
   readonly sink: ByteSink;
-  /** The read that waits, as a range of the transport's `gathered`. */
+  /** The queued read, as a range of the transport's `gathered` buffer. */
   readStart = 0;
   readEnd = 0;
-  /** True while bytes that it has read wait elsewhere, so that a slow script must not read the next ones. */
+  /**
+   * True while bytes read from this socket are still undelivered. `readNow`, which runs during a slow script, must then
+   * not read ahead of them.
+   */
   holdsBytes = false;
   private readonly transport: NodeTransport;
 

@@ -8,16 +8,16 @@
  *                                              ▼              │
  *                                   held copy, until its journal positions are durable ──► release
  *
- * An *output* is the bytes of one batch of one connection. It is *staged* while it waits as a range of the reply
+ * An *output* is the reply bytes of one batch of one connection. It is *staged* while it waits as a range of the reply
  * buffer, and *held* once it has been copied out to wait for a commit. To *drain* a journal is to write its published
- * bytes to its file. A range stays staged until the event loop has served all clients that sent something, and until
- * the journal bytes that the batch made or saw are in their files (rule "written before the reply"). Sending all ranges
- * together wakes a client process with many connections once, not once per write.
+ * bytes to its file. A range stays staged until the event loop has served all clients with pending input, and until the
+ * journal records that the batch created or observed are written to their files (rule "written before the reply").
+ * Sending all ranges together wakes a client process with many connections once, not once per write.
  *
- * Replies do not wait for a broken disk: see `mayLeave` and `answerUnsaved`.
+ * Replies do not wait for a failed disk: see `maySend` and `answerUnsaved`.
  *
- * Invariant 1: the outputs of one connection are sent in the order in which they were made.
- * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor given away.
+ * Invariant 1: the outputs of one connection are sent in the order in which they were produced.
+ * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor handed over to a socket.
  */
 
 import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
@@ -31,7 +31,7 @@ import { type CommitWait, JournalWait } from './commit-wait.ts';
 import type { SyncPacing } from './sync-pacing.ts';
 import type { Transport } from './transport.ts';
 
-/** Where the outbox sends the output of a connection. */
+/** The outbox's interface to a connection, through which it sends the connection's output. */
 export interface OutputSink {
   /** Writes buf[start, end) to the socket. Returns true if the buffer may be reused. */
   send(buf: Buffer, start: number, end: number): boolean;
@@ -56,8 +56,8 @@ export interface HeldOutput {
   /** True if the batch changed data. */
   wrote: boolean;
   /**
-   * The offset at which the bytes began in the reply buffer. `written` says which replies acknowledge a change (see
-   * WrittenReplies).
+   * `start` is the offset that the bytes had in the reply buffer. `written` identifies the replies that acknowledge a
+   * change (see WrittenReplies).
    */
   start: number;
   written: Int32Array;
@@ -71,30 +71,32 @@ export interface WaitingPushes {
   flush(): void;
 }
 
-/** What the outbox needs to know about the journals, and to ask of them. */
+/** The journal operations and state that the outbox depends on. */
 export interface Durability {
   diskBroken(): boolean;
-  /** Returns true if a sync has failed. Durable positions then never move again (rule "a failed fsync is final"). */
+  /**
+   * Returns true if an fsync has failed. Durable positions then never advance again (rule "a failed fsync is final").
+   */
   syncFailed(): boolean;
   /** Returns true if the shard has `appendfsync always`. */
   isAlways(shard: number): boolean;
   /**
-   * Has this worker woken once when the durable positions of these shards have moved
+   * Registers this worker for one wake-up when the durable positions of the shards in `positions` have advanced
    * (rule "register, then check again").
    */
   awaitDurable(positions: readonly number[]): void;
-  /** Syncs on this thread, if that is fast and no other thread does it. */
+  /** Runs a group commit on this thread, if the disk is fast and no other thread is running one. */
   syncHere(): void;
 }
 
 export interface OutboxDeps {
   reply: ReplyWriter;
   batch: BatchEffects;
-  /** The source of the durability rules that are in force. */
+  /** The source of the durability rules currently in effect. */
   ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
   journals: readonly Journal[];
   durability: Durability;
-  /** Makes the error that replaces the acknowledgement of a change which is not on disk. */
+  /** Creates the error reply that replaces the acknowledgement of a change that could not be written to disk. */
   unsaved: () => Buffer;
   transport: Pick<Transport, 'afterTurn' | 'flush'>;
   pacing: SyncPacing;
@@ -115,15 +117,16 @@ interface Staged {
 const NO_POSITIONS: number[] = [];
 const NO_LEDGER_ENTRIES: readonly number[] = [];
 /**
- * Outputs of this size or more are sent at once if nothing holds them back, because copying costs more than a wake-up.
+ * An output of at least this size is sent immediately if it depends on nothing, because copying it would cost more than
+ * an extra wake-up of the client.
  */
 const LONG_OUTPUT_BYTES = 32 * 1024;
-/** Staged outputs are sent early beyond this size, because more would not fit into the processor's caches. */
+/** Staged outputs are sent early once they exceed this total size, because more would not fit into the CPU caches. */
 const MAX_STAGED_BYTES = 128 * 1024;
 
 /**
- * Collects the output of a worker's connections, and sends it once the changes that it shows are written or durable, as
- * the policies require.
+ * Collects the output of a worker's connections, and sends it once the changes that it reflects are written or durable,
+ * as the sync policies require.
  */
 export class Outbox {
   private readonly deps: OutboxDeps;
@@ -135,7 +138,7 @@ export class Outbox {
   commitWait: CommitWait;
   private readonly staged: Staged[] = [];
   private stagedCount = 0;
-  /** Staged ranges that are sent before the others. Their connections had no other output in the outbox. */
+  /** The staged ranges that are sent before those in `staged`. Their connections had no other output in the outbox. */
   private readonly firsts: Staged[] = [];
   private firstCount = 0;
   private scheduled = false;
@@ -149,15 +152,16 @@ export class Outbox {
   /** True if some staged range must be durable before it is sent. */
   private waitingStaged = false;
   /**
-   * The position per shard that must be in the file while another thread writes the journal, or -1 if it has not been
-   * read yet.
+   * Per shard, the journal position that must be written before the staged ranges are sent, used while another thread
+   * is writing that journal. -1 if it has not been determined yet.
    */
   private readonly drainTo: Float64Array;
   /** Connections with held outputs. */
   private readonly holders = new Set<OutputSink>();
   private releaseScheduled = false;
   /**
-   * True while pushes are being staged that must overtake the last staged range, which therefore cannot be sent yet.
+   * True while `stageInFront` stages pushes that must precede the last staged range. That range must not be sent
+   * meanwhile.
    */
   private isOvertaken = false;
 
@@ -175,11 +179,12 @@ export class Outbox {
   // ---- staging
 
   /**
-   * Ends a connection's batch, whose output begins at `start` of the reply buffer.
-   *
-   * `isLate` means that the client has waited since an earlier event loop iteration, so its output is sent before the
-   * others. Otherwise a BLPOP would get its element after the reply to the push. Any `pushes` are sent before this
+   * Ends a connection's batch, whose output begins at offset `start` of the reply buffer, and stages or sends the
    * output.
+   *
+   * `isLate` means that the client has been waiting since an earlier event loop iteration, so its output is sent first.
+   * Otherwise a BLPOP client would receive its element after the pushing client received its reply. Any `pushes` are
+   * sent before this output.
    */
   endBatch(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
     const { batch } = this;
@@ -217,8 +222,8 @@ export class Outbox {
   }
 
   /**
-   * Stages a range of pushes that other connections get too. The shared bytes are copied into the reply buffer only
-   * once. They show no effect of a command, so they wait for no journal. The last batch must have ended.
+   * Stages a range of pushes that other connections also receive. The shared bytes are copied into the reply buffer
+   * only once. They reflect no change to the data, so they wait for no journal. The previous batch must have ended.
    */
   endShared(sink: OutputSink, pushes: SharedPushes, start: number, end: number): void {
     const { reply } = this;
@@ -232,8 +237,8 @@ export class Outbox {
   }
 
   /**
-   * Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be
-   * durable.
+   * Marks the journals that must be drained for the batch, and clears the batch. Returns the positions that must be
+   * durable before its replies are sent.
    */
   private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
@@ -260,7 +265,7 @@ export class Outbox {
     return positions;
   }
 
-  /** Returns true if what the batch touched in this shard must be durable before the replies are sent. */
+  /** Returns true if the data that the batch accessed in this shard must be durable before the replies are sent. */
   private mustWait(shard: number): boolean {
     const { rules } = this.deps.ctx;
     if (rules === null) return this.durability.isAlways(shard);
@@ -333,7 +338,7 @@ export class Outbox {
     this.flush();
   }
 
-  /** Sends copies of staged outputs while a slow script keeps the event loop busy. The reply buffer does not change. */
+  /** Sends copies of the staged outputs while a slow script blocks the event loop. Does not modify the reply buffer. */
   sendInScript(): void {
     if (this.stagedCount + this.firstCount === 0 || this.drain() >= 0) return;
     for (let i = 0; i < this.firstCount; i++) if (!this.sendCopy(this.firsts[i])) return;
@@ -341,8 +346,8 @@ export class Outbox {
   }
 
   /**
-   * Sends a copy of a staged output and empties its range. Returns false if it has to wait, in which case the later
-   * ones must wait too.
+   * Sends a copy of a staged output and empties its range. Returns false if the output must wait, in which case all
+   * later outputs must also wait.
    */
   private sendCopy(one: Staged): boolean {
     const { sink, start, end, positions, wrote } = one;
@@ -387,8 +392,9 @@ export class Outbox {
   }
 
   /**
-   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing. Returns
-   * -1 if all are written, or if the disk is broken, which `mayLeave` takes into account.
+   * Drains the journals that the staged outputs depend on. Returns the number of a shard whose journal is still being
+   * written by another thread. Returns -1 if all journals are written, or if the disk has failed, which `maySend`
+   * handles.
    */
   private drain(): number {
     let busy = -1;
@@ -405,8 +411,8 @@ export class Outbox {
   }
 
   /**
-   * Drains a journal. Also returns true if another thread has written all that the journal held at the first call,
-   * because a busy journal might never become empty.
+   * Tries to drain a journal, and returns true on success. Also returns true if another thread has written everything
+   * that the journal contained at the first attempt, because a busy journal might never become empty.
    */
   private isWritten(journal: Journal, shard: number): boolean {
     if (this.drainTo[shard] >= 0 && journal.written() >= this.drainTo[shard]) return true;
@@ -415,7 +421,7 @@ export class Outbox {
     return journal.written() >= this.drainTo[shard];
   }
 
-  /** Flushes when the thread that writes this shard's journal has finished. */
+  /** Schedules a flush for when the thread that is writing this shard's journal has finished. */
   private flushAfter(shard: number): void {
     const free = this.journals[shard].whenDrainFree();
     if (free === null) return this.scheduleFlush();
@@ -426,15 +432,16 @@ export class Outbox {
   // ---- durability
 
   /**
-   * Returns true if an output may be sent unchanged. While the disk is broken, replies to reads are sent under every
-   * policy, and replies to writes only if the files have all records of all shards (rule "written before the reply").
+   * Returns true if an output may be sent unchanged. While the disk has failed, replies to reads are sent under every
+   * policy, and replies to writes only if the files contain all records of all shards
+   * (rule "written before the reply").
    */
   private mayLeave(wrote: boolean, positions: number[]): boolean {
     if (!this.durability.diskBroken()) return this.commitWait.areMet(positions);
     return !wrote || (this.commitWait.areMet(positions) && !this.journals.some((journal) => journal.isRefused()));
   }
 
-  /** True if durability rules demand `always` for some keys, even in shards with another policy. */
+  /** True if durability rules require `always` for some keys, even in shards with another policy. */
   private get isRuled(): boolean {
     return this.deps.ctx.rules?.hasAlways === true;
   }
@@ -442,7 +449,8 @@ export class Outbox {
   // ---- held outputs
 
   private hold({ sink, start, end, positions, wrote, writtenFrom, writtenTo, ledgerEntries }: Staged): void {
-    // The commands have run, so an error cannot take the place of their replies.
+    // If there is no memory for the copy, close the connection. The commands have already run, so an error reply would
+    // be wrong.
     if (!hasRoomForBuffers(end - start)) return sink.close();
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
     const written = this.batch.written.between(writtenFrom, writtenTo);
@@ -450,7 +458,7 @@ export class Outbox {
     sink.owedBytes += end - start;
     this.holders.add(sink);
     this.durability.awaitDurable(this.isRuled ? positions : NO_POSITIONS);
-    // The positions may have moved before the registration (rule "register, then check again").
+    // Check again, because the positions may have advanced before the registration (rule "register, then check again").
     if (this.commitWait.areMet(positions) || this.durability.diskBroken()) this.scheduleRelease();
     else if (this.commitWait.areLost(positions)) this.scheduleRelease();
   }
@@ -496,8 +504,8 @@ export class Outbox {
   }
 
   /**
-   * Handles a broken disk: replaces each reply that acknowledges a change with an error, because its record is only in
-   * memory. After a failed sync nobody can ever know whether the records are on disk, so the connection is closed
+   * Handles a disk failure: replaces each reply that acknowledges a change with an error, because its record exists
+   * only in memory. After a failed fsync it is unknowable whether the records are on disk, so the connection is closed
    * instead.
    */
   private answerUnsaved(): void {

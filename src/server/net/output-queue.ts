@@ -1,16 +1,19 @@
 /**
- * Output that waits for a socket. Short pieces are copied into chunks: with an object for each, a client that gets
- * small pushes and does not read would fill the JavaScript heap long before it reaches its output limit.
+ * Output that waits to be written to a socket. Short writes are coalesced into chunks. With one Buffer object per
+ * write, a client that receives small pushes and does not read would exhaust the JavaScript heap long before reaching
+ * its output limit.
  */
 
-/** Longer pieces stay in the caller's buffer. */
+/** The maximum chunk size. Longer writes are not copied, but stay in the caller's buffer. */
 const CHUNK_BYTES = 64 * 1024;
 
-/** A queue of bytes without a limit. Pieces above CHUNK_BYTES are kept by reference, and must not change. */
+/**
+ * An unbounded FIFO queue of bytes. Writes longer than CHUNK_BYTES are retained by reference, and must not be modified.
+ */
 export class OutputQueue {
   bytes = 0;
   private readonly pieces: Buffer[] = [];
-  /** chunk[chunkStart, chunkEnd) follows the pieces. */
+  /** The chunk being filled. Its bytes chunk[chunkStart, chunkEnd) follow those in `segments`. */
   private chunk: Buffer | null = null;
   private chunkStart = 0;
   private chunkEnd = 0;
@@ -26,7 +29,7 @@ export class OutputQueue {
     }
     if (this.chunk === null || this.chunkEnd + length > this.chunk.length) {
       this.closePiece();
-      // The chunks grow with the queue, because most queues are short.
+      // Size each chunk in proportion to the queue, because most queues stay short.
       this.chunk = Buffer.allocUnsafe(Math.min(2 * this.bytes, CHUNK_BYTES));
       this.chunkStart = this.chunkEnd = 0;
     }

@@ -1,6 +1,6 @@
 /**
- * Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared
- * bytes.
+ * The push messages for one connection that have not been passed to the outbox yet. They are stored in a private
+ * buffer, or as a range of a buffer shared by several connections.
  */
 
 import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
@@ -10,16 +10,19 @@ import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** Keeps them in order until `moveTo`. Call `copyShared` before the shared buffer is reused. */
+/** Buffers a connection's pushes in order until `moveTo`. Call `copyShared` before the shared buffer is reused. */
 export class PendingPushes {
   bytes = 0;
-  /** If this is not null, the pushes are `bytes` bytes of its buffer from `sharedStart` on. */
+  /** If not null, the pushes are the `bytes` bytes at offset `sharedStart` of this shared buffer. */
   shared: SharedPushes | null = null;
   sharedStart = 0;
   private own: Buffer | null = null;
-  /** True once a push got no memory. `moveTo` then cuts the output, which closes the connection. */
+  /**
+   * True once a push was lost to an allocation failure. `moveTo` then marks the output as truncated, which closes the
+   * connection.
+   */
   private hasGap = false;
-  /** Shards whose effects the pushes show. */
+  /** The shards whose changes the pushes reflect. */
   private readonly shards = new Set<number>();
 
   /** Adds from[start, end). See PushPeer.push for `shard`. */
@@ -55,7 +58,7 @@ export class PendingPushes {
     this.bytes += end - start;
   }
 
-  /** Copies shared bytes, which are about to change. */
+  /** Copies the pushes out of the shared buffer, which is about to be overwritten, into the private buffer. */
   copyShared(): void {
     const { shared, sharedStart, bytes } = this;
     if (shared === null) return;
@@ -63,7 +66,7 @@ export class PendingPushes {
     this.add(shared.buf, sharedStart, sharedStart + bytes, -1);
   }
 
-  /** Appends the pushes to the reply buffer, and their shards to those of the running batch. */
+  /** Appends the pushes to the reply buffer, and marks their shards as touched by the current batch. */
   moveTo(reply: ReplyWriter, batch: BatchEffects): void {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
@@ -77,7 +80,7 @@ export class PendingPushes {
     shards.clear();
   }
 
-  /** Drops all pushes if one of them shows a change in a shard for which `isLost` is true. */
+  /** Drops all pushes if any of them reflects a change in a shard for which `isLost` returns true. */
   dropIfOf(isLost: (shard: number) => boolean): void {
     if (!this.shards.has(ALL_SHARDS) && ![...this.shards].some(isLost)) return;
     this.shards.clear();

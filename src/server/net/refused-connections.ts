@@ -1,4 +1,4 @@
-/** Closes connections that the server does not serve. */
+/** Sends an error to a rejected connection and closes it. */
 import type net from 'node:net';
 
 export const TOO_MANY = '-ERR max number of clients reached\r\n';
@@ -12,7 +12,7 @@ export function closeWith(socket: net.Socket, text: string | Buffer): void {
   socket.write(text, () => socket.destroy());
 }
 
-/** Refuses a connection beyond maxclients. */
+/** Rejects a connection that exceeds maxclients. */
 export function refuseTooMany(socket: net.Socket): void {
   closeWith(socket, TOO_MANY);
 }

@@ -1,8 +1,9 @@
 /**
- * Makes accepted sockets read into the worker's one read buffer, which saves a buffer and an event per read.
+ * Receives the input of a socket. Accepted sockets read into the worker's single read buffer, which saves a buffer
+ * allocation and an event per read.
  *
- * Node.js offers this (`onread`) only for sockets that it connects itself, so the handle is wrapped in a new socket.
- * `readerWorks` tests at start whether this version allows that; if not, plain `data` events are used.
+ * Node.js supports this (`onread`) only for outgoing sockets, so the native handle is wrapped in a new socket.
+ * `readerWorks` probes at startup whether the runtime allows that; if not, `data` events are used.
  */
 import { once } from 'node:events';
 import { readSync } from 'node:fs';
@@ -15,11 +16,11 @@ import { decryptInto, decryptNow } from './node-internals/tls-reading.ts';
 
 export interface ByteSink {
   /**
-   * Handles buf[start, end), and may write to buf[freeFrom, start). Returns false to stop reading until `resume`; bytes
-   * that are already received may still come.
+   * Processes buf[start, end), and may overwrite buf[freeFrom, start). Returns false to pause reading until `resume`;
+   * bytes that were already received may still be delivered.
    */
   onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
-  /** Sees bytes that `onBytes` will probably get in a moment, and changes nothing. */
+  /** Previews bytes that will probably be passed to `onBytes` shortly, for prefetching. Must not consume them. */
   lookAhead?(buf: Buffer, start: number, end: number): void;
   onEnd(): void;
   onClose(): void;
@@ -47,8 +48,8 @@ export function isEncrypted(socket: net.Socket): boolean {
 }
 
 /**
- * Reads the bytes that have arrived, without the event loop. Returns their number; 0 also for errors and the end, which
- * the event loop reports.
+ * Reads available bytes synchronously, bypassing the event loop. Returns their number. Also returns 0 on an error or
+ * EOF, which the event loop reports later.
  */
 export function readNow(socket: net.Socket, buf: Buffer): number {
   if (isEncrypted(socket)) return decryptNow(socket, buf);
@@ -67,8 +68,8 @@ function wrap(handle: object, buffer: Buffer, callback: (bytes: number, buf: Uin
 }
 
 /**
- * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes.
- * If `readBuffer` is null, plain `data` events are used.
+ * Starts reading from a new, paused socket. `makeSink` receives the socket to write to, and returns the receiver of the
+ * input. If `readBuffer` is null, `data` events are used.
  */
 export function adoptSocket(
   host: Pick<Host, 'guard'>,
@@ -97,13 +98,13 @@ export function adoptSocket(
   adopted.resume();
 }
 
-/** Tells `sink` when the socket has closed, also after an error. */
+/** Calls `sink.onClose` when the socket has closed, including after an error. */
 export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sink: ByteSink): void {
   socket.on(
     'close',
     host.guard(() => sink.onClose(), undefined),
   );
-  // These are resets and broken pipes. A 'close' event follows.
+  // Socket errors are connection resets and broken pipes. A 'close' event follows.
   socket.on('error', () => socket.destroy());
 }
 
@@ -111,14 +112,18 @@ const TRIAL_TIMEOUT_MS = 10_000;
 let outcome: Promise<boolean> | null = null;
 
 /**
- * Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once.
+ * Probes over the loopback interface whether a wrapped handle reads into a static buffer. The probe takes a few
+ * milliseconds, and its result is cached.
  */
 export function readerWorks(): Promise<boolean> {
-  // Bun and Deno imitate Node's handles. They accept a wrapped one, and may then never read from it.
+  // Skip the probe on Bun and Deno, which only emulate Node's handles: they accept a wrapped handle, but may never read
+  // from it.
   return (outcome ??= IS_NODE ? tryReader() : Promise.resolve(false));
 }
 
-/** Never waits for long: a sandbox may have no loopback interface, and a firewall may drop its packets. */
+/**
+ * Runs the probe with a timeout, because a sandbox may have no loopback interface, and a firewall may drop its packets.
+ */
 async function tryReader(): Promise<boolean> {
   const server = net.createServer({ pauseOnConnect: true });
   const sockets: net.Socket[] = [];

@@ -1,8 +1,9 @@
 /**
  * Writes to one connection's socket. Node's stream layer costs about as much as the system call, so writes go directly
- * to the handle (write-requests.ts). The kernel nearly always takes a reply at once.
+ * to the native handle (write-requests.ts). The kernel almost always accepts a whole reply immediately.
  *
- * Invariant: bytes that the kernel did not take at once stay referenced by their request until it ends.
+ * Invariant: bytes that the kernel did not accept immediately stay referenced by their write request until it
+ * completes.
  */
 import type { Socket } from 'node:net';
 import {
@@ -19,8 +20,8 @@ const CACHED_BYTES = 4096;
 const CACHED_BUFFER_BYTES = 4 * 2 ** 20;
 const CACHED_VIEWS = 256;
 /**
- * With this many unfinished writes, further output waits in a queue. Each write keeps objects and a whole reply buffer
- * alive.
+ * With this many writes in flight, further output is queued, because each write keeps several objects and a whole reply
+ * buffer alive.
  */
 const MAX_UNFINISHED_WRITES = 16;
 const QUEUED_WRITE_BYTES = 256 * 1024;
@@ -50,18 +51,21 @@ function viewOf(buf: Buffer, start: number, end: number): Buffer {
   return (cached[index] = buf.subarray(start, end));
 }
 
-/** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
+/**
+ * Writes to a socket, and buffers the bytes that the kernel does not accept, in order and without a limit. The caller
+ * must monitor `pendingBytes`.
+ */
 export class SocketWriter {
-  /** Bytes that the kernel has not taken yet. */
+  /** The number of written bytes that the kernel has not accepted yet. */
   pendingBytes = 0;
   protected readonly socket: Socket;
   protected readonly handle: WriteHandle | null;
   protected readonly onDrain: () => void;
-  /** The part of the pending bytes that the socket has not got yet. */
+  /** The pending bytes that have not been passed to the socket yet. */
   protected readonly waiting = new OutputQueue();
   private unfinishedWrites = 0;
 
-  /** `onDrain` is called when the kernel has taken all pending bytes. */
+  /** `onDrain` is called when the kernel has accepted all pending bytes. */
   constructor(socket: Socket, onDrain: () => void) {
     this.socket = socket;
     this.onDrain = onDrain;
@@ -69,8 +73,8 @@ export class SocketWriter {
   }
 
   /**
-   * The same as `pendingBytes`, without what the kernel has taken of an unfinished write. It is slower, because it
-   * calls native code.
+   * Like `pendingBytes`, but excludes the part of an unfinished write that the kernel has already accepted. Slower,
+   * because it calls native code.
    */
   get unsentBytes(): number {
     if (this.pendingBytes === 0 || this.handle === null) return this.pendingBytes;
@@ -116,7 +120,7 @@ export class SocketWriter {
     return false;
   }
 
-  /** Counts and keeps the bytes of a write in progress. */
+  /** Tracks an asynchronous write: counts its bytes as pending, and keeps them referenced until it completes. */
   private follow(request: WriteRequest, bytes: Buffer): void {
     this.pendingBytes += bytes.length;
     this.unfinishedWrites++;
@@ -144,10 +148,10 @@ export class SocketWriter {
     return false;
   }
 
-  /** Called every second. */
+  /** A hook for periodic checks in subclasses. Called every second. */
   sweep(): void {}
 
-  /** Closes the connection. The kernel has taken all pending bytes. */
+  /** Closes the connection. The kernel must have accepted all pending bytes. */
   end(): void {
     this.socket.destroy();
   }

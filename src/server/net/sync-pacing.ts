@@ -1,21 +1,28 @@
 /**
- * Decides when a worker starts the sync that its replies wait for, and whether it may run it on its own thread. That is
- * the fastest way for writers, but the worker serves no client meanwhile. Nothing here decides whether a reply may
- * leave.
+ * Decides when a worker starts the fsync that its replies wait for, and whether it may run the fsync on its own thread.
+ * An inline fsync is fastest for writers, but the worker serves no other client meanwhile. This module never decides
+ * whether a reply may be sent.
  */
 
-/** This many outputs are enough for one sync. */
+/** With this many staged outputs, the sync starts without waiting for more. */
 const MAX_GATHERED = 64;
 /**
- * The number of event loop iterations for which a worker collects outputs before it syncs, found by measurement.
- * Several workers that sync collect for each other, so each needs fewer.
+ * The maximum number of event loop iterations for which a worker collects outputs before it syncs, determined by
+ * measurement. If several workers sync, each sync also covers the other workers' writes, so fewer iterations are
+ * needed.
  */
 const GATHER_TURNS_ALONE = 8;
 const GATHER_TURNS = 2;
-/** The clients of a commit with this many outputs are worth waiting for, but no longer than MAX_WAIT_MS. */
+/**
+ * After a commit with at least this many outputs, the next commit waits for those clients to write again, for at most
+ * MAX_WAIT_MS.
+ */
 const CROWD = 4;
 const MAX_WAIT_MS = 1;
-/** After a read, this many syncs are left to the journal thread: the reader's next command is probably on its way. */
+/**
+ * After a client has read data, this many syncs are delegated to the journal thread, because the reader's next command
+ * is probably about to arrive.
+ */
 export const SYNCS_AFTER_READ = 8;
 
 export interface SyncPacingDeps {
@@ -27,8 +34,8 @@ export interface SyncPacingDeps {
 }
 
 /**
- * Tells a worker's outbox whether to sync now, to gather more outputs first, or to leave the sync to the journal
- * thread.
+ * Decides for a worker's outbox whether to sync now, to collect more outputs first, or to delegate the sync to the
+ * journal thread.
  */
 export class SyncPacing {
   private readonly deps: SyncPacingDeps;
@@ -52,22 +59,23 @@ export class SyncPacing {
     return this.syncsToLeave > 0;
   }
 
-  /** Notes that the client has read keys whose changes are durable. */
+  /** Records that the client has read only durable data, so that its reply needs no sync. */
   markReader(client: object): void {
     this.lastReader = client;
     this.syncsToLeave = SYNCS_AFTER_READ;
   }
 
   /**
-   * Notes that the client's reply waits for a sync. A single client that reads and writes in turn gains nothing from
-   * the journal thread.
+   * Records that the client's reply waits for a sync. If this client was also the last reader, stops delegating syncs:
+   * a single client that alternates reads and writes gains nothing from the journal thread.
    */
   recordWaiter(client: object): void {
     if (client === this.lastReader) this.syncsToLeave = 0;
   }
 
   /**
-   * Returns true if the journal thread must run the sync that outputs are waiting for. Each call counts as one sync.
+   * Returns true if the pending sync should be delegated to the journal thread. Each call counts as one sync towards
+   * SYNCS_AFTER_READ.
    */
   leavesSync(): boolean {
     if (this.syncsToLeave === 0) return false;
@@ -77,9 +85,9 @@ export class SyncPacing {
   }
 
   /**
-   * Returns true if the sync should wait for another event loop iteration, because the last one has added outputs. A
-   * sync costs as much as a dozen commands. Without the delay, half of the clients would always wait for the sync of
-   * the other half. See CommitWait for `quietMs`.
+   * Returns true if the sync should be delayed by one more event loop iteration, because the last iteration added
+   * outputs. A sync costs as much as a dozen commands, and without the delay, half of the clients would always be
+   * waiting for the sync of the other half. See CommitWait for `quietMs`.
    */
   gathersMore(outputs: number, quietMs = 0): boolean {
     const { connections, syncsAlone } = this.deps;
@@ -98,8 +106,9 @@ export class SyncPacing {
   }
 
   /**
-   * Returns true while the clients of the last commit send again, one after the other. A crowd may double from one
-   * commit to the next.
+   * Returns true if more outputs are expected, because the clients of the last commit are still sending their next
+   * writes less than `quietMs` apart. Waits for up to twice as many outputs as the last commit had, so that the group
+   * can grow.
    */
   private expectsMore(outputs: number, quietMs: number): boolean {
     if (this.lastOutputs < CROWD || outputs >= 2 * this.lastOutputs) return false;

@@ -1,6 +1,7 @@
 /**
- * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, and those of features. They follow the
- * settings. If the workers are nodes (NodePorts), their ports open and close together with `port` and `tls-port`.
+ * The acceptor's listening TCP sockets: the plaintext port, the TLS port, and the ports of features. They are reopened
+ * when the settings change. If the workers act as nodes (NodePorts), their ports open and close together with `port`
+ * and `tls-port`.
  */
 import type net from 'node:net';
 import { allPorts, type PortKind } from '../../config/listeners.ts';
@@ -10,7 +11,7 @@ import type { SettingName } from '../../config/settings-table.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls/tls-store.ts';
 
-/** The ports after a free port may be taken, so several free ports are tried. */
+/** The number of ephemeral ports to try, because the node ports that follow an ephemeral port may be in use. */
 const FREE_PORT_ATTEMPTS = 20;
 
 interface Endpoint {
@@ -29,16 +30,16 @@ export interface ListenFailure {
   setting: SettingName;
   /** The reason as CONFIG SET reports it. */
   reason: string;
-  /** The message with which a start is aborted. */
+  /** The log message if the failure aborts startup. */
   fatal: string;
 }
 
-/** Returns the port of a node. The ports of the nodes follow the main port. */
+/** Returns the port of a node. The nodes use the consecutive ports after the main port. */
 export function portOfNode(mainPort: number, node: number): number {
   return mainPort + 1 + node;
 }
 
-/** Lets the workers look like nodes that share the slots, each behind a port of its own. */
+/** Presents the workers to clients as nodes that divide the slots among them, each with its own port. */
 export interface NodePorts {
   /** The number of nodes that need a port. */
   readonly wanted: number;
@@ -55,15 +56,15 @@ export interface TcpListenersDeps {
   warn: (text: string) => void;
 }
 
-/** Keeps the acceptor's listening sockets in line with the settings, and passes each new connection to `accept`. */
+/** Keeps the acceptor's listening sockets consistent with the settings, and passes each new connection to `accept`. */
 export class TcpListeners {
   private readonly deps: TcpListenersDeps;
   private readonly kinds = allPorts();
   private readonly open: Listening[] = this.kinds.map(() => ({ endpoint: { port: 0, bind: '' }, servers: [] }));
-  /** The number of nodes that have ports. It never falls (rule "every map stays correct"). */
+  /** The number of nodes that have ports. It never decreases (rule "every map stays correct"). */
   private nodes = 0;
   private ports: NodePorts | null = null;
-  /** The last change that was queued. Changes run one after the other. */
+  /** The promise of the most recently queued change. Changes run sequentially. */
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(deps: TcpListenersDeps) {
@@ -82,7 +83,7 @@ export class TcpListeners {
     return addresses.filter((address): address is net.AddressInfo => address?.port === endpoint.port);
   }
 
-  /** Gives the nodes ports. Call it before the first socket is opened. */
+  /** Enables per-node ports. Call it before the first socket is opened. */
   useNodePorts(ports: NodePorts): void {
     this.ports = ports;
     this.nodes = ports.wanted;
@@ -99,14 +100,14 @@ export class TcpListeners {
   }
 
   /**
-   * Publishes the topology after shards have changed owners. Unlike `follow` it ignores the settings, whose failure
-   * belongs to a CONFIG SET.
+   * Publishes the topology after shards have changed owners. Unlike `applySettings`, it does not apply changed
+   * settings, because a failure to do so must be reported to the CONFIG SET that changed them.
    */
   followOwners(): Promise<unknown> {
     return (this.last = this.last.then(() => this.publishNodes()));
   }
 
-  /** Listens on a free port, which becomes the setting `port`. Call it before `follow`. */
+  /** Listens on an ephemeral port, and stores it as the setting `port`. Call it before `applySettings`. */
   async openFreePort(): Promise<void> {
     const bind = this.deps.settings.text('bind');
     const servers = await this.listenOnFreePort(bind);
@@ -144,7 +145,7 @@ export class TcpListeners {
     const old = new Map<SettingName, SettingValue>();
     for (const [i, { port, bind }] of before.entries()) {
       old.set(this.kinds[i].setting, port);
-      // A socket that was not open says nothing about the address.
+      // Restore the bind address only for a port that was open; for a closed port no address was recorded.
       if (port !== 0) old.set(this.kinds[i].bindSetting, bind);
     }
     settings.change(() => old);
@@ -165,7 +166,7 @@ export class TcpListeners {
     this.ports?.publish(this.nodes, tcp.endpoint.port, tls.endpoint.port);
   }
 
-  /** Opens all ports of a node, or none. */
+  /** Opens all ports of a node. On failure, closes those already opened and returns false. */
   private async openNode(node: number): Promise<boolean> {
     const lengths = this.open.map(({ servers }) => servers.length);
     try {
@@ -201,7 +202,7 @@ export class TcpListeners {
     return null;
   }
 
-  /** Moves the sockets of a kind to `endpoint`. Returns null, or the reason why that failed. */
+  /** Reopens the listening sockets of one port kind on `endpoint`. Returns null on success, or an error message. */
   private async replace(kind: number, endpoint: Endpoint): Promise<string | null> {
     const { settings, tls, warn } = this.deps;
     const old = this.open[kind];
@@ -212,7 +213,8 @@ export class TcpListeners {
       return TLS_REFUSED;
     }
     const isSamePort = old.endpoint.port === endpoint.port;
-    // The addresses may overlap, and so may the ports of the nodes.
+    // Close the old sockets first if they could conflict with the new ones: on the same port, or through overlapping
+    // node ports.
     if (isSamePort || Math.abs(old.endpoint.port - endpoint.port) <= this.nodes) this.shut(old);
     try {
       const servers = endpoint.port === 0 ? [] : await this.listenWithNodes(endpoint, this.kinds[kind].name);
@@ -232,7 +234,7 @@ export class TcpListeners {
     listening.endpoint = { port: 0, bind: '' };
   }
 
-  /** Opens a main port and those of its nodes, or none. */
+  /** Opens a main port and the ports of its nodes. On failure, closes those already opened and throws. */
   private async listenWithNodes(endpoint: Endpoint, kind: PortKind): Promise<net.Server[]> {
     const servers = await this.listen(endpoint, kind, -1);
     if (!this.hasNodes(kind) || servers.length === 0) return servers;

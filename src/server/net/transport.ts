@@ -1,6 +1,6 @@
 /**
- * How the bytes of client connections get to and from the kernel: through Node.js (node-transport.ts), or through
- * io_uring (uring-transport.ts).
+ * Is notified of the turns of a transport. A transport moves the bytes of client connections to and from the kernel,
+ * through Node.js (node-transport.ts) or io_uring (uring-transport.ts).
  */
 import type { Socket } from 'node:net';
 import type { MovingTls } from '../threads/routing-messages.ts';
@@ -11,43 +11,52 @@ import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls/tls-writer.ts';
 
 export interface TurnListener {
-  /** Called after the calls of ByteSink.lookAhead. All input that is passed on until `endTurn` has arrived by now. */
+  /**
+   * Called after the ByteSink.lookAhead calls of a turn. All input delivered until `endTurn` has already arrived at
+   * this point.
+   */
   beginTurn(): void;
-  /** It may be called more than once for a turn. */
+  /** Ends the period opened by `beginTurn`. May be called more than once per turn. */
   endTurn(): void;
 }
 
 export const NO_TURN_LISTENER: TurnListener = { beginTurn() {}, endTurn() {} };
 
-/** Each worker has one. */
+/** Performs the socket I/O of a worker's clients. Each worker has one transport. */
 export interface Transport {
-  /** The value of the setting io-backend that stands for it. */
+  /** The value of the setting io-backend that selects this transport. */
   readonly name: 'node' | 'uring';
-  /** The time that the thread has waited here for input. Node.js counts it as active time. */
+  /**
+   * The total time that the thread has waited for input inside the transport. Node.js counts this as active event loop
+   * time.
+   */
   readonly waitedMs: number;
-  /** The number of those waits. */
+  /** The number of waits included in `waitedMs`. */
   readonly waits: number;
   listener: TurnListener;
   /** Starts to read a new, paused socket. `makeSink` returns the receiver of its bytes. */
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void;
-  /** Runs `run` when the input that has arrived so far has been served. */
+  /** Schedules `run` for after the input that has arrived so far has been processed. */
   afterTurn(run: () => void): void;
-  /** Gives the kernel all writes so far. Call it before the thread does something slow. */
+  /** Submits all queued writes to the kernel. Call it before the thread does something slow. */
   flush(): void;
-  /** Reports that the event loop has work, so the transport must not wait for input before its next iteration. */
+  /**
+   * Signals that the event loop has pending work, so the transport must not block waiting for input before the loop's
+   * next iteration.
+   */
   yieldToLoop(): void;
-  /** Frees what the end of the thread would not. All sockets must be closed. */
+  /** Releases the resources that thread exit would not release. All sockets must be closed. */
   close(): void;
 }
 
-/** A socket that leaves its worker, and the bytes that were received from it but not passed on. */
+/** A socket that is moving to another worker, and the bytes that were received from it but not yet delivered. */
 export interface ReleasedSocket {
   readonly handle: object;
   readonly input: readonly Uint8Array[];
   readonly tls?: MovingTls;
 }
 
-/** The socket of a client, as its connection uses it. Node.js reads and writes it. */
+/** A connection's interface to its client socket. This base class reads and writes through Node.js. */
 export class ClientSocket {
   readonly socket: Socket;
   private tlsWriter: TlsWriter | null = null;
@@ -56,7 +65,7 @@ export class ClientSocket {
     this.socket = socket;
   }
 
-  /** True if node:tls encrypts it. */
+  /** True if this is a node:tls socket. */
   get isEncrypted(): boolean {
     return isEncrypted(this.socket);
   }
@@ -65,32 +74,35 @@ export class ClientSocket {
     return this.socket.destroyed;
   }
 
-  /** Returns the socket's only writer. `onDrain` is called when the kernel has taken all pending bytes. */
+  /** Creates the socket's only writer. `onDrain` is called when the kernel has accepted all pending bytes. */
   createWriter(onDrain: () => void): OutputWriter {
     if (this.isEncrypted) return (this.tlsWriter = new TlsWriter(this.socket, onDrain));
     return new SocketWriter(this.socket, onDrain);
   }
 
   /**
-   * Makes the `pendingBytes` of its writer exact: until then, the last write may count as taken although the kernel has
-   * not seen it.
+   * Submits any queued write, so that the writer's `pendingBytes` is exact. Before that, the last write may count as
+   * accepted although the kernel has not received it.
    */
   flush(): void {}
 
-  /** Ensures that the sink learns of it if the client has gone right after its last bytes. */
+  /** Ensures that the sink is notified if the client disconnected immediately after sending its last bytes. */
   checkForEnd(): void {}
 
-  /** Reads again, after ByteSink.onBytes has returned false. */
+  /** Resumes reading after ByteSink.onBytes has returned false. */
   resume(): void {
     this.socket.resume();
   }
 
-  /** Fills `buf` with bytes that have arrived, without the event loop. Returns their number. */
+  /** Reads available bytes into `buf` synchronously, bypassing the event loop. Returns their number. */
   readNow(buf: Buffer): number {
     return readNow(this.socket, buf);
   }
 
-  /** Stops reading, so that the socket can go to another thread. Nothing may be pending. */
+  /**
+   * Stops reading and detaches the native handle, so that it can be transferred to another thread. No output may be
+   * pending.
+   */
   release(): ReleasedSocket {
     return { handle: releaseHandle(this.socket), input: [] };
   }
@@ -101,7 +113,7 @@ export class ClientSocket {
   }
 }
 
-/** The tasks of Transport.afterTurn. */
+/** The queue of tasks scheduled with Transport.afterTurn. */
 export class TurnTasks {
   private queued: (() => void)[] = [];
   private spare: (() => void)[] = [];
@@ -114,7 +126,7 @@ export class TurnTasks {
     this.queued.push(task);
   }
 
-  /** Runs the tasks so far. Those that they add wait for the next call. */
+  /** Runs the queued tasks. Tasks added meanwhile run in the next call. */
   run(): void {
     const { queued } = this;
     if (queued.length === 0) return;

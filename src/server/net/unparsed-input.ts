@@ -1,27 +1,28 @@
 /**
- * Input of one connection that has not run: a partial frame, the rest of a batch, or what arrives while a command is
- * parked.
+ * The buffered input of one connection that has not been executed: a partial frame, the rest of a batch, or input that
+ * arrives while a command is parked.
  *
- *   buf   | used | start … end: unparsed | free |
+ *   buf   | consumed | start … end: unparsed | free |
  *
- * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
+ * Invariant: buffering n bytes that arrive in chunks copies O(n) bytes in total, however much is consumed in between.
  */
 
 import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
-/** A longer buffer is replaced by a shorter one when half of it is used. */
+/** A buffer above this size is replaced by a smaller one once half of it is consumed. */
 const LONG_BYTES = 64 * 1024;
 /**
- * Copying a longer frame would delay other clients. So it gets a lasting buffer, with space for the read that ends it.
+ * Copying a frame above this size would delay other clients. So such a frame gets a dedicated buffer
+ * (`InputBuffers.takeLasting`), with LAST_READ_BYTES of extra space for the read that completes it.
  */
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
 /**
- * Returns the size of a buffer that needs `minBytes`, and would like `wantedBytes`. Long buffers of unknown final
- * length get powers of two: with so few sizes, InputBuffers has a spare one for each.
+ * Returns the size for a new buffer that must hold `minBytes` and should hold `wantedBytes`. Large buffers of unknown
+ * final length are rounded to a power of two, so that there are few sizes and InputBuffers has a spare buffer for each.
  */
 function grownBytes(minBytes: number, wantedBytes: number, frameBytes: number): number {
   if (minBytes <= Math.max(LONG_BYTES, frameBytes) || minBytes > HUGE_FRAME_BYTES)
@@ -49,25 +50,28 @@ export class UnparsedInput {
     return this.buf === null ? 0 : this.buf.length - this.bytes;
   }
 
-  /** Discards all input, and gives the buffer back for reuse. */
+  /** Discards all input, and returns the buffer to the pool. */
   drop(): void {
     if (this.buf !== null) this.buffers.give(this.buf);
     this.forget();
   }
 
-  /** Discards all input. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
+  /**
+   * Discards all input. The buffer is retained for later input, unless it came from `takeLasting` or is longer than
+   * `keptBytes`.
+   */
   rewind(keptBytes: number): void {
     if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();
     else this.start = this.end = 0;
   }
 
-  /** Discards all input without giving the buffer back, because it may still be in use. */
+  /** Discards all input without returning the buffer to the pool, because it may still be in use. */
   forget(): void {
     this.buf = null;
     this.start = this.end = 0;
   }
 
-  /** True if the system has room for the copies that take the input to another worker. */
+  /** True if enough memory is available for the copies needed to transfer the input to another worker. */
   get canMove(): boolean {
     return hasRoomForBuffers(3 * this.bytes);
   }
@@ -80,7 +84,10 @@ export class UnparsedInput {
     return copy;
   }
 
-  /** Returns true if `newBytes` may complete the partial frame, and the input fits into the `freeBytes` before them. */
+  /**
+   * Returns true if `newBytes` newly read bytes may complete the partial frame, and the buffered input fits into the
+   * `freeBytes` that precede them in the read buffer.
+   */
   mayComplete(frameBytes: number, newBytes: number, freeBytes: number): boolean {
     return this.bytes <= freeBytes && this.bytes + newBytes >= frameBytes;
   }
@@ -96,8 +103,9 @@ export class UnparsedInput {
   }
 
   /**
-   * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it
-   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment. Throws like `append`.
+   * Replaces the input with buf[start, end), the remainder of the buffer that was just parsed. `frameBytes` is the
+   * length of its first frame, or 0 if unknown. `isBrief` means that the input will be executed shortly. Throws like
+   * `append`.
    */
   keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
     const length = end - start;
@@ -118,8 +126,8 @@ export class UnparsedInput {
   }
 
   /**
-   * Adds buf[start, end). See `keep` for `frameBytes`. Throws an allocation failure if the system refuses the memory.
-   * The caller must then end the connection: after a gap, the bytes of a value would be parsed as commands.
+   * Appends buf[start, end). See `keep` for `frameBytes`. Throws an allocation failure if memory is unavailable. The
+   * caller must then close the connection: after a gap in the input, the bytes of a value would be parsed as commands.
    */
   append(buf: Buffer, start: number, end: number, frameBytes: number): void {
     const length = end - start;
@@ -134,7 +142,8 @@ export class UnparsedInput {
   }
 
   /**
-   * Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice
+   * Creates space for `length` more bytes. Compacts the input in place if at least half of the buffer's contents are
+   * consumed and the buffer is reusable. Otherwise moves the input to a new buffer, of the frame's length or of twice
    * the size.
    */
   private ensureCapacity(length: number, frameBytes: number): void {

@@ -1,5 +1,5 @@
 /**
- * Decides when the background thread sleeps while it writes a snapshot, so that workers get their cores and latches.
+ * Throttles the background thread while it writes a snapshot, so that worker threads get CPU time and shard latches.
  */
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemClock } from '../../env/clock.ts';
@@ -9,26 +9,31 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { SaveTask } from '../threads/background-tasks.ts';
 
-/** How long the thread sleeps while a latch is busy. */
+/** How long the thread sleeps before it tries again to acquire a busy latch. */
 const NAP_MS = 0.2;
 /**
- * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms
- * while a worker waits for one; a lower thread priority does not help. WORK_MS applies if a worker has run a batch
- * within SERVED_MS: under light load p99 is then 1.2 ms during the first snapshot of a process, not 1.6 ms, and the
- * snapshot takes up to two thirds longer.
+ * The thread sleeps for IDLE_INTERVAL_MS after it has worked for this long. Without the sleep, the OS scheduler lets it
+ * occupy a core for up to 3 ms while a worker is waiting to run; a lower thread priority does not help. WORK_MS applies
+ * if a worker has run a batch within the last SERVED_MS, otherwise LONG_WORK_MS. Under light load the shorter interval
+ * lowers p99 latency during the first snapshot of a process from 1.6 ms to 1.2 ms, and the snapshot takes up to two
+ * thirds longer.
  */
 const WORK_MS = 0.1;
 const LONG_WORK_MS = 0.25;
-/** During a diskless synchronization the stream piles up for the replicas, so it must end soon. */
+/**
+ * The longer work interval for a diskless sync. The replication stream accumulates until the snapshot has been sent, so
+ * that snapshot must finish quickly.
+ */
 const HURRIED_WORK_MS = 1;
 const SERVED_MS = 5;
 const IDLE_INTERVAL_MS = 0.05;
-/** The longest sleep for rdb-key-save-delay before the setting and the request to stop are read again. */
+/** The longest single sleep for rdb-key-save-delay. After each sleep the setting and the stop flag are read again. */
 const DELAY_STEP_MS = 10;
 const MICROS_PER_MS = 1000;
 
 /**
- * The pace of one writer. It also reports progress and heartbeats, and throws SnapshotStopped when the save must end.
+ * Throttles one snapshot writer thread. It also publishes the writer's progress and heartbeats, and throws
+ * SnapshotStopped when the save has been asked to stop.
  */
 export class BackgroundPace implements SnapshotPace {
   isHurried = false;
@@ -36,12 +41,18 @@ export class BackgroundPace implements SnapshotPace {
   private readonly thread: number;
   private readonly workers: number;
   private readonly saves: Float64Array;
-  /** The index in `saves` of the keys that this writer has written, and their number before this file. */
+  /**
+   * The index in `saves` of this writer's counter of written keys. `keysBefore` is the counter's value before this
+   * file.
+   */
   private readonly progressAt: number;
   private readonly keysBefore: number;
-  /** When the thread slept last. */
+  /** The uptime in ms at which the last throttling sleep ended. */
   private pauseEndMs = 0;
-  /** The sum of the workers' heartbeats at the last check, and when it last changed. */
+  /**
+   * The sum of the workers' heartbeat counters at the last check. `servedMs` is the uptime at which the sum last
+   * changed.
+   */
   private beats = 0;
   private servedMs = 0;
 
@@ -65,7 +76,10 @@ export class BackgroundPace implements SnapshotPace {
     sleep(ms);
   }
 
-  /** Called before a file, and while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */
+  /**
+   * Records a heartbeat, and throws SnapshotStopped if the snapshot has been asked to stop. Called before each file,
+   * and while the thread waits for replicas.
+   */
   whileWaiting(): void {
     this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
     if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
@@ -95,7 +109,10 @@ export class BackgroundPace implements SnapshotPace {
     }
   }
 
-  /** Returns true if a worker has run a batch within SERVED_MS. Each batch is a heartbeat. */
+  /**
+   * Returns true if any worker has run a batch within the last SERVED_MS. Each batch increments the worker's heartbeat
+   * counter.
+   */
   private areClientsServed(nowMs: number): boolean {
     const { heartbeats } = this.access;
     let beats = 0;

@@ -1,4 +1,4 @@
-/** Tasks of the background thread: writes an RDB file of a snapshot, and syncs files. */
+/** The tasks that run on the background thread: writing one RDB file of a snapshot, and syncing files. */
 
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
@@ -30,10 +30,16 @@ import {
 import { BackgroundPace } from './background-pace.ts';
 import { PipeSink } from './pipe-sink.ts';
 
-/** A thread works for one server, so it opens the shards once for each thread number, and not for each file. */
+/**
+ * Caches one ShardAccess per writer number, so that it is not rebuilt for each file. This is safe because a thread only
+ * ever works for one server.
+ */
 const accesses: ShardAccess[] = [];
 
-/** Writes the whole file of the task, or none. The snapshot of its shards is released when it returns. */
+/**
+ * Writes the task's RDB file completely or not at all. In both cases the snapshot of the task's shards has been
+ * released on return.
+ */
 export function runSave(task: SaveTask): SaveResult {
   const memory = 'pipe' in task.file ? undefined : task.file.waitsMemory;
   const files = memory === undefined ? systemFiles : new DiskWaits(memory).measuredFiles('admin');
@@ -51,7 +57,10 @@ function accessFor({ shared, thread, writer }: SaveTask): ShardAccess {
   return new ShardAccess(shared, thread + writer, thread + writer);
 }
 
-/** Syncs files and directories. It runs on this thread because the others serve clients. */
+/**
+ * Syncs the files, then the directories. On failure, returns the errno and the descriptor that failed (-1 for a
+ * directory). It runs on the background thread so that threads that serve clients do not block.
+ */
 export function runSync({ fds, directories }: SyncTask): SyncResult {
   let fd = -1;
   try {
@@ -70,7 +79,7 @@ class SaveRun {
   private readonly access: ShardAccess;
   private readonly pace: BackgroundPace;
   private readonly result = emptySaveResult();
-  /** Shards whose snapshot has not been released. */
+  /** The shards not yet passed to the writer. If the task fails, their snapshots must still be released. */
   private readonly captured: Set<number>;
   private open: RdbFileWriter | null = null;
 

@@ -1,12 +1,14 @@
 /**
- * The background thread and its helpers, as the acceptor uses them. Their tasks run in workers/background.ts.
+ * The acceptor's interface to the background thread and its helper threads. Their tasks run in workers/background.ts.
  *
- * The background thread stays once it runs, so a snapshot that has begun can always be ended, and by compiled code.
- * Helpers are a second pool that lives for one piece of work. Both pools have a fixed size: piscina cannot report to a
- * task that the system has refused the thread for it, and that must not end a server.
+ * Once started, the background thread is kept alive, so a snapshot that has begun can always be completed, and by code
+ * that is already JIT-compiled. The helpers are a second pool that exists only for one snapshot or sync. Both pools
+ * have a fixed size, because piscina cannot fail an individual task when the OS refuses to create a thread for it, and
+ * such a refusal must not terminate the server.
  *
- * Invariant 1: only a pool whose threads have all answered gets work. Without helpers the work just takes longer.
- * Invariant 2: each file of a snapshot gets its task, also after a failure, because only that releases its shards.
+ * Invariant 1: a pool gets work only after all its threads have responded. Without helpers the work just takes longer.
+ * Invariant 2: a task runs for every file of a snapshot, even after a failure, because only the task releases the
+ * snapshots of the file's shards.
  */
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
@@ -27,7 +29,7 @@ type Pool = ThreadPool<TaskRequest, unknown>;
 
 const EMPTY_TASK: TaskRequest = { name: 'runSync', task: { fds: [], directories: [] } };
 
-/** Runs the tasks of snapshots, and syncs, off the threads that serve clients. */
+/** Runs snapshot writes and fsync calls on threads that do not serve clients. */
 export class BackgroundThread {
   private readonly host: Host;
   private readonly log: Log;
@@ -42,7 +44,8 @@ export class BackgroundThread {
   }
 
   /**
-   * Starts the thread, unless it runs. Throws an error with `syscall` if the system refuses; the next call tries again.
+   * Starts the thread unless it is already running. Rejects with an error that has a `syscall` property if the OS
+   * refuses to create the thread; the next call tries again.
    */
   start(): Promise<Pool> {
     this.started ??= this.open(1).catch((error: Error) => {
@@ -53,8 +56,8 @@ export class BackgroundThread {
   }
 
   /**
-   * Writes all files of a snapshot, or none, and releases it. Up to `helpers` more threads take files, too. If a task
-   * throws or its thread dies, the server ends, because a latch may still be held.
+   * Writes all files of a snapshot or none, and releases the snapshot. Up to `helpers` additional threads write files
+   * in parallel. If a task throws or its thread dies, the server exits, because a latch may still be held.
    */
   async save(
     common: Omit<SaveTask, 'file' | 'writer'>,
@@ -85,14 +88,20 @@ export class BackgroundThread {
     return total;
   }
 
-  /** Runs a sync. With `mayGetHelper` it does not wait for the file of a snapshot. Throws what `start` throws. */
+  /**
+   * Runs a sync task. If a snapshot is being written and `mayGetHelper` is set, the task runs on a temporary helper
+   * thread instead of queueing after the snapshot. Rejects with the errors of `start`.
+   */
   async sync(task: SyncTask, mayGetHelper: boolean): Promise<SyncResult> {
     const run = (pool: Pool) => pool.run({ name: 'runSync', task }) as Promise<SyncResult>;
     const helped = this.isSaving && mayGetHelper ? await this.withHelpers(1, run) : null;
     return helped ?? run(await this.start());
   }
 
-  /** Runs `work` with a new pool, and ends that. Returns null, and warns, if its threads cannot start. */
+  /**
+   * Runs `work` on a temporary pool of `threads` threads, then closes the pool. Logs a warning and returns null if the
+   * threads cannot start.
+   */
   private async withHelpers<T>(threads: number, work: (pool: Pool) => Promise<T>): Promise<T | null> {
     const pool = await this.open(threads).catch((error: Error) => {
       this.log.line('warning', `The background thread works alone, because its helpers cannot start: ${error.message}`);
@@ -107,15 +116,16 @@ export class BackgroundThread {
     const pool: Pool = newPool('background', {
       minThreads: threads,
       maxThreads: threads,
-      // The next snapshot could not be written, and that may be the one of a shutdown.
+      // An error in an idle thread is fatal, because the next snapshot could not be written, and that may be the final
+      // snapshot at shutdown.
       onIdleError: (error) => hasStarted && this.host.watch(Promise.reject(error)),
       workerData: { featureTypes: featureTypeNames() },
-      // The threads run little code, and their objects die young.
+      // Small limits suffice: these threads run little code, and their objects are short-lived.
       resourceLimits: { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 },
     });
     this.pools.add(pool);
     try {
-      // Each thread takes one of these tasks, and so shows that it runs.
+      // Each thread runs one empty task, which proves that it has started.
       await Promise.all(Array.from({ length: threads }, () => pool.run(EMPTY_TASK)));
       hasStarted = true;
       return pool;
@@ -131,7 +141,10 @@ export class BackgroundThread {
   }
 }
 
-/** Adds the result of one file. The first error stays, because later files are only stopped for it. */
+/**
+ * Adds the result of one file to `total`. The first error is kept, because later files only report that they were
+ * stopped as a consequence.
+ */
 function addResult(total: SaveResult, result: SaveResult): void {
   total.errorText ||= result.errorText;
   total.keys += result.keys;
@@ -142,12 +155,12 @@ function addResult(total: SaveResult, result: SaveResult): void {
 }
 
 /**
- * Changes to / if the working directory was removed, because Node.js starts no thread there. Paths do not depend on it:
- * they begin with the setting `dir`.
+ * Changes the working directory to / if it has been removed, because Node.js cannot start a worker thread in a missing
+ * directory. File paths are not affected: they are all based on the `dir` setting.
  */
 function leaveMissingDirectory(host: Host): void {
   try {
-    // cwd() returns a cached path; chdir() asks the system.
+    // process.cwd() returns a cached path, so chdir() is needed to find out whether the directory still exists.
     host.enterDirectory(process.cwd());
   } catch {
     host.enterDirectory('/');

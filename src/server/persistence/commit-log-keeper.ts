@@ -1,6 +1,6 @@
 /**
- * Gives the journals a commit log once a group commit could have used one (src/storage/journal/commit-log.ts). It runs
- * on the acceptor.
+ * Creates the commit log (src/storage/journal/commit-log.ts) on demand, once a group commit has found that it could use
+ * one. Runs on the acceptor.
  */
 import { fstatSync, statfsSync, statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -18,9 +18,12 @@ import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** After a failure the next attempt, or the next warning, waits this long. */
+/** How long to wait after a failure before the next attempt or warning. */
 const RETRY_MS = 60_000;
-/** The log must not take the last space, without which writes are refused. */
+/**
+ * The free disk space required to create the log. The log must not use up the last space, because client writes would
+ * then fail.
+ */
 const MIN_FREE_BYTES = 16 * 2 ** 20;
 
 export interface CommitLogDeps {
@@ -29,7 +32,7 @@ export interface CommitLogDeps {
   log: Log;
   access: ShardAccess;
   memory: JournalMemory;
-  /** Syncs on another thread, so that a slow disk does not keep new connections waiting. */
+  /** Runs fsync on another thread, so that a slow disk does not stop the acceptor from accepting connections. */
   snapshots: Pick<Snapshots, 'sync'>;
 }
 
@@ -52,7 +55,10 @@ export class CommitLogKeeper {
     deps.host.afterThreads(() => this.close());
   }
 
-  /** Called periodically. */
+  /**
+   * Advances the log's life cycle by one step: creates it, puts it into use after its sync, or removes it. Called
+   * periodically.
+   */
   tick(): void {
     const { control } = this;
     const { host, access } = this.deps;
@@ -76,8 +82,8 @@ export class CommitLogKeeper {
   }
 
   /**
-   * Removes the file. Open journals must have been synced. It stays if journals were closed without a sync, because a
-   * start may need it.
+   * Removes the log file. The caller must have synced all open journals. The file is kept if the journals were closed
+   * without a sync, because recovery may need it.
    */
   remove(): void {
     const { control, file } = this;
@@ -88,7 +94,8 @@ export class CommitLogKeeper {
   private create(location: DataSetLocation): void {
     const journalFd = this.journalFd;
     if (journalFd < 0) return;
-    // The setting dir can change while the journals stay where they are. A start would not find a log elsewhere.
+    // The `dir` setting can change while the journal files stay where they are. Recovery would not find a log in
+    // another directory.
     if (!this.hasJournals(location)) return this.warn('the journal is in another directory');
     const { bavail, bsize } = statfsSync(location.directory);
     if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
@@ -104,7 +111,10 @@ export class CommitLogKeeper {
     file.state = 'ready';
   }
 
-  /** Gives the file to the group commits, unless the data set was closed or replaced during its sync. */
+  /**
+   * Makes the log available to group commits. Closes it instead if the data set was closed or replaced while the log
+   * was being synced.
+   */
   private use(file: LogFile): void {
     const { fd, location } = file;
     if (this.journalFd < 0 || !isFileAt(fd, commitLogPath(location)) || !this.hasJournals(location))

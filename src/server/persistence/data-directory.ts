@@ -1,6 +1,6 @@
 /**
- * Where the data lives on disk: finds or creates the data set, recovers it, loads it through the workers and opens the
- * journals. Used by the acceptor at the start, in the order of the methods: open, recover, load, takeOver, fence.
+ * Startup of the on-disk data: finds or creates the data set, recovers it, loads it through the workers and opens the
+ * journals. The acceptor calls the methods in this order: open, recover, load, takeOver, writeGuard.
  */
 
 import { statSync } from 'node:fs';
@@ -44,29 +44,32 @@ import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /**
- * An embedded server that was given no `dir` has a directory whose name begins with this, and which must never be
- * created.
+ * An embedded server without a `dir` option gets a placeholder directory whose name starts with this prefix. That
+ * directory must never be created.
  */
 export const NO_DIRECTORY_PREFIX = 'skein-without-files-';
 export const NEEDS_DIRECTORY = 'this server has no directory for files: give createServer() the option dir';
 
-/** Returns true if the last part of `dir` begins with NO_DIRECTORY_PREFIX. It does not look at the disk. */
+/**
+ * Returns true if `dir` is a placeholder, that is, its base name starts with NO_DIRECTORY_PREFIX. Does not access the
+ * disk.
+ */
 export function hasNoDirectory(settings: SettingsStore): boolean {
   return basename(settings.text('dir')).startsWith(NO_DIRECTORY_PREFIX);
 }
 
 /**
- * How a server holds its data, as far as a feature decides it. It is fixed before the files are opened and the shared
- * memory is made.
+ * The storage options that a feature (Raft, cluster mode) determines. They are fixed before the files are opened and
+ * the shared memory is allocated.
  */
 export interface DataMode {
-  /** A DataKeeper takes the records from the journals. Files that are there are only read, and no data set is made. */
+  /** A DurabilityProvider consumes the journal records. Existing files are only read, and no data set is created. */
   readonly feedsKeeper?: boolean;
-  /** The keeper has the data already, so those files are not read either. */
+  /** The durability provider already stores the data, so existing files are not even read. */
   readonly skipsFiles?: boolean;
   /**
-   * Other nodes have some of the slots (Placement.splitsBySlot). The shards then index their keys by slot, and get the
-   * slots in turn.
+   * Other nodes own some of the slots (Placement.splitsBySlot). Each shard then indexes its keys by slot, and slots are
+   * assigned to shards round-robin.
    */
   readonly splitsBySlot?: boolean;
 }
@@ -79,13 +82,13 @@ export function dataSetLocation(settings: SettingsStore): DataSetLocation {
 }
 
 /**
- * Claims the files that a server with these settings writes unasked. Returns null, or why it cannot. Throws system
- * errors. Any other server claims a file when a command first writes it.
+ * Locks the files that a server with these settings writes automatically (the AOF directory, the RDB file). Returns
+ * null on success, or an error message. Throws system errors. Other files are locked when a command first writes them.
  */
 export function claimData(settings: SettingsStore, host: Host, mode: DataMode): string | null {
   const claims = claimsOf(host);
   const { parent, directory } = dataSetLocation(settings);
-  // With a keeper, the directory of the journals still gets the fence.
+  // With a durability provider the AOF directory is locked as well, because the Redis guard is written there.
   const keepsLog = settings.flag('appendonly') || mode.feedsKeeper;
   const inUse = keepsLog ? claims.takePath('journal', directory) : null;
   const name = settings.path('dbfilename');
@@ -93,26 +96,27 @@ export function claimData(settings: SettingsStore, host: Host, mode: DataMode): 
   try {
     return claims.take('snapshot', parent, name);
   } catch (error) {
-    // A snapshot can be served from a directory that takes no files. Each save tries again, and reports the error.
+    // An RDB file can be loaded from a read-only directory, so this is not fatal. Each save tries to lock again, and
+    // reports the error.
     if (isSystemError(error)) return null;
     throw error;
   }
 }
 
 /**
- * Brings the data on disk into memory at the start. Call `open`, `recover`, `load`, `takeOver` and `fence`, in this
+ * Loads the on-disk data into memory at startup. Call `open`, `recover`, `load`, `takeOver` and `writeGuard`, in this
  * order.
  */
 export class DataDirectory {
   readonly location: DataSetLocation;
-  /** Where the loaded data is in a replication history, if the files tell. */
+  /** The replication id and offset of the loaded data, or null if the files do not record them. */
   streamPosition: StreamPosition | null = null;
   private readonly mode: DataMode;
   private readonly settings: SettingsStore;
   private readonly log: Log;
   private readonly host: Host;
   private dataSet: DataSet | null = null;
-  /** Files of a Redis server that are to be taken over. */
+  /** The files of a Redis server that are to be imported, or null. */
   private redis: RedisData | null = null;
   /** True if `recover` has to create the data set. */
   private isNew = false;
@@ -127,8 +131,8 @@ export class DataDirectory {
   }
 
   /**
-   * Finds the data set. Returns its number of shards, or `requested` if there is none. With `insists`, refuses a data
-   * set that has another number. Throws if the data set cannot be read.
+   * Locks the files and finds the data set. Returns its number of shards, or `requested` if there is no data set. With
+   * `isShardCountRequired`, throws DataSetError if the two numbers differ. Also throws if the data set cannot be read.
    */
   open(requested: number, insists: boolean): number {
     const inUse = claimData(this.settings, this.host, this.mode);
@@ -144,7 +148,8 @@ export class DataDirectory {
       return requested;
     }
     if (this.dataSet === null) {
-      // The ports are not open yet. If one is taken, no data set must stay, because Redis would refuse the directory.
+      // Creation is deferred to `recover`, because the ports are not open yet. If a port is in use, the failed start
+      // must leave no data set, since Redis would then refuse to start in the directory.
       this.isNew = !feedsKeeper;
       return requested;
     }
@@ -158,16 +163,16 @@ export class DataDirectory {
   }
 
   /**
-   * True if slots go to the shards in turn (see createSlotMap). A data set keeps the map that it was made with. Valid
-   * after `open`.
+   * True if slots are assigned to shards round-robin (see createSlotMap). An existing data set keeps the slot map that
+   * it was created with. Valid after `open`.
    */
   get isStriped(): boolean {
     return (this.dataSet === null ? this.mode.splitsBySlot : this.dataSet.isStriped) === true;
   }
 
   /**
-   * Throws if there are both append-only files and a snapshot. A new keeper reads them once, so it must not guess which
-   * are current.
+   * Throws if both an AOF and an RDB file exist. A new durability provider imports the data only once, so it must not
+   * guess which of the two is current.
    */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
@@ -179,8 +184,8 @@ export class DataDirectory {
   }
 
   /**
-   * Returns the Redis files to load instead of the data set, or null. Throws if the settings do not decide between
-   * them.
+   * Returns the Redis files to load instead of the data set, or null. Throws if the Redis files have changed since they
+   * were imported and `changed-redis-files` does not say to load them.
    */
   private findRedisData(): RedisData | null {
     const { location, settings } = this;
@@ -204,7 +209,7 @@ export class DataDirectory {
     return this.dataSet !== null;
   }
 
-  /** Returns the size of the files that `load` will read. Throws like `recover`. */
+  /** Returns the total size in bytes of the files that `load` will read. Throws the same errors as `recover`. */
   bytesToLoad(): number {
     const { location, dataSet, redis, snapshotPath } = this;
     const sizeOf = (files: readonly { path: string }[]): number =>
@@ -215,8 +220,8 @@ export class DataDirectory {
   }
 
   /**
-   * Creates the data set of a first start. Checks the journal files, cuts them to the greatest consistent cut and opens
-   * the journals. Throws if data is damaged.
+   * Creates the data set on the first start. Then verifies the journal files, truncates them to the greatest consistent
+   * cut and opens the journals. Throws if the data is corrupt.
    */
   async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
     if (this.isNew) this.dataSet = createDataSet(this.location, memory.shards, this.isStriped);
@@ -237,8 +242,8 @@ export class DataDirectory {
   }
 
   /**
-   * Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded
-   * any.
+   * Loads the Redis files to import, or else the data set, or else `dbfilename`. Returns the key counts of the RDB
+   * data, or null if it loaded the data set or nothing.
    */
   async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
     const { settings, log } = this;
@@ -256,11 +261,15 @@ export class DataDirectory {
     const path = this.snapshotPath;
     if (this.mode.skipsFiles || !systemFiles.exists(path)) return null;
     this.streamPosition = positionOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
-    // In a replication history, only a DEL from the master removes a key.
+    // Data that is part of a replication history keeps its expired keys, because only a DEL from the master may remove
+    // a key.
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
   }
 
-  /** Writes loaded Redis data, if any, as a new data set and opens its journals. Throws like `recover`. */
+  /**
+   * If Redis files were loaded, writes the data as a new data set and opens its journals. Throws the same errors as
+   * `recover`.
+   */
   async takeOver(
     supervisor: Supervisor,
     access: ShardAccess,
@@ -283,9 +292,9 @@ export class DataDirectory {
   }
 
   /**
-   * Stops Redis from starting here, if it could not see the data. A new data set has the fence already, but not one of
-   * an earlier version, nor a server with a keeper. A full disk must not keep the server from serving reads, so a
-   * failure is only logged.
+   * Writes the guard (redis-guard.ts) that prevents Redis from starting in a directory whose data it cannot read. A new
+   * data set already has the guard; a data set of an earlier version and a server with a durability provider do not. A
+   * failure is only logged, because a full disk must not prevent the server from serving reads.
    */
   fence(): void {
     if (this.dataSet === null && !this.mode.feedsKeeper) return;

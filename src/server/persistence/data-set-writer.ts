@@ -1,4 +1,7 @@
-/** Writes memory as a new data set: for each shard a snapshot as its base, and an empty increment. */
+/**
+ * Writes the in-memory data as a new data set: for each shard, a snapshot as its base file and an empty incremental
+ * file.
+ */
 import { type ManifestFile, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
 import {
   beginMaking,
@@ -11,15 +14,15 @@ import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
 export interface WrittenDataSet {
   dataSet: DataSet;
-  /** Where the previous data set is now, or null if there was none. */
+  /** The directory to which the previous data set was moved, or null if there was none. */
   aside: string | null;
   keys: number;
   fileBytes: number;
 }
 
 /**
- * Writes the data set and moves it to its final path. Calls `started` after the cut. No journal may be open. Returns an
- * error text if it failed, and throws system errors.
+ * Writes the data set and moves it to its final path. Calls `started` right after the snapshot point. All journals must
+ * be closed. Returns an error message if the snapshot failed, and throws system errors.
  */
 export async function writeDataSet(
   location: DataSetLocation,
@@ -32,7 +35,10 @@ export async function writeDataSet(
   return { ...finishMaking(location, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
 }
 
-/** Writes only the bases, under the working name of the data set. `finishMaking` or `finishReplacing` must follow. */
+/**
+ * Writes only the base files, into the data set's temporary directory. The caller must then call `finishCreation` or
+ * `finishReplacing`. Returns an error message if the snapshot failed.
+ */
 export async function writeBases(
   location: DataSetLocation,
   shards: number,

@@ -1,9 +1,11 @@
 /**
- * Ensures that one server or tool at a time writes the data in a directory. Each kind of files has its own lock
- * (src/env/file-lock.ts), so servers can share a directory as in Redis, if all their file names differ.
+ * Ensures that only one server or tool at a time writes the data in a directory. A *claim* is a file lock
+ * (src/env/file-lock.ts) on one kind of data, such as the AOF directory or the RDB file. Servers can therefore share a
+ * directory as in Redis, provided that all their file names differ.
  *
- * Invariant 1: the acceptor holds the locks, because a lock ends with its thread, and workers come and go.
- * Invariant 2: a lock is released early only when no thread writes its files any more.
+ * Invariant 1: the acceptor holds the locks, because a lock is released when its thread exits, and workers start and
+ * exit at run time.
+ * Invariant 2: a lock is released before exit only when no thread writes its files any more.
  */
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -14,14 +16,17 @@ import type { DataSetLocation } from '../../storage/files/data-set.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ClaimRequest } from '../threads/thread-messages.ts';
 
-/** Why the journal files cannot be used where `isClaimed` is false. */
+/** The error message for an operation on the journal files when `isClaimed` is false. */
 export const ELSEWHERE =
   'the journal is in another directory, because the setting dir has changed since, or the directory was removed';
 
 const ANSWER_BYTES = 4096;
 const ANSWER_TIMEOUT_MS = 60_000;
 
-/** What a claim is for: `journal`, `snapshot`, or a word of a feature. A server has at most one claim for each. */
+/**
+ * What a claim protects: `journal`, `snapshot`, or a name chosen by a feature. A server has at most one claim per
+ * purpose.
+ */
 export type Purpose = string;
 
 /** The locks of one server or tool. */
@@ -29,14 +34,15 @@ export class Claims {
   private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
 
   /**
-   * Claims the file or directory `name` in `parent`, in place of the last one for this purpose. Returns null, or why it
-   * cannot. `inUse` replaces the text for a lock that another holds. Throws system errors, as where nothing can be
-   * written.
+   * Locks the file or directory `name` in `parent`, replacing the previous claim for this purpose. Returns null on
+   * success, or an error message. `inUse` overrides the message for a lock held by another server. Throws system
+   * errors, for example in a read-only directory.
    */
   take(purpose: Purpose, parent: string, name: string, inUse?: string): string | null {
     const path = join(parent, name);
     if (this.pathOf(purpose) === path && !this.isLost(purpose)) return null;
-    // The last claim stays until there is a new one, unless it would be its rival.
+    // The previous lock is kept until the new one is acquired, unless it has been lost or covers the same file and
+    // would block the new one.
     const last = this.held.get(purpose);
     if (last !== undefined && (last.lock.isLost() || isSamePlace(last.path, path))) this.release(purpose);
     try {
@@ -57,7 +63,7 @@ export class Claims {
     return this.take(purpose, dirname(path), basename(path), inUse);
   }
 
-  /** Works like `take`, but returns the text of a system error, too. */
+  /** Works like `take`, but returns the message of a system error instead of throwing it. */
   attempt(purpose: Purpose, parent: string, name: string): string | null {
     try {
       return this.take(purpose, parent, name);
@@ -67,14 +73,14 @@ export class Claims {
     }
   }
 
-  /** Returns what is claimed for a purpose, or ''. */
+  /** Returns the path that is locked for this purpose, or '' if there is none. */
   pathOf(purpose: Purpose): string {
     return this.held.get(purpose)?.path ?? '';
   }
 
   /**
-   * Returns true if there is a claim whose lock was removed or replaced, alone or with its directory. Throws system
-   * errors.
+   * Returns true if this purpose has a claim whose lock file was removed or replaced, by itself or with its directory.
+   * Throws system errors.
    */
   isLost(purpose: Purpose): boolean {
     return this.held.get(purpose)?.lock.isLost() === true;
@@ -109,7 +115,8 @@ export function claimsOf(host: Host): Claims {
 }
 
 /**
- * Works like `Claims.attempt` on a worker, which stands still until the acceptor has answered. It must hold no latch.
+ * The worker's equivalent of `Claims.attempt`: sends the request to the acceptor and blocks the thread until it
+ * answers. The caller must not hold a latch.
  */
 export function askForClaim(
   send: (request: ClaimRequest) => void,
@@ -125,8 +132,8 @@ export function askForClaim(
 }
 
 /**
- * Tries a worker's claim on the acceptor, and wakes the worker. Word 0 of `answer` becomes 1 + the bytes of the error
- * text that follows it, so 1 means success.
+ * Runs a worker's claim request on the acceptor, and wakes the worker. Word 0 of `answer` is set to 1 + the byte length
+ * of the error message stored after it, so 1 means success.
  */
 export function answerClaim(claims: Claims, { purpose, parent, name, answer }: ClaimRequest): void {
   const word = new Int32Array(answer, 0, 1);
@@ -135,14 +142,15 @@ export function answerClaim(claims: Claims, { purpose, parent, name, answer }: C
 }
 
 /**
- * Notes for all threads that the journals have been opened in `directory`. `process` holds the shared PROCESS words.
+ * Records, for all threads, that the journals have been opened in `directory`. `process` is the shared PROCESS array.
  */
 export function recordClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
   process[PROCESS.claimedDirectory] = crc32(fileIdentity(directory)) | 1;
 }
 
 /**
- * Returns true if this is the very directory in which the journals were opened last, and its claim has not been lost.
+ * Returns true if `directory` is the same directory (by file identity, not by path) in which the journals were last
+ * opened, and its claim has not been lost.
  */
 export function isClaimed(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): boolean {
   const identity = fileIdentity(directory);

@@ -1,6 +1,6 @@
 /**
- * Notices that the data was removed or replaced under the running server. The system reports no error then: writes and
- * syncs of open files succeed, although no start will find them.
+ * Detects that the data files were removed or replaced while the server is running. The OS reports no error in that
+ * case: writes and syncs of open files succeed, although a restart will not find the files.
  */
 
 import { fstatSync } from 'node:fs';
@@ -23,8 +23,8 @@ import type { Snapshots } from './snapshots.ts';
 export const WATCH_EVERY_MS = 500;
 
 /**
- * Returns why the data at `path` cannot be used any more, or null. `isGone` may throw system errors. They count as a
- * loss, because what cannot be found must not be promised.
+ * Returns a message that says why the data at `path` is lost, or null if it is intact. A system error thrown by
+ * `isGone` counts as a loss, because the server must not acknowledge writes to files that it cannot find.
  */
 export function lossOf(path: string, isGone: () => boolean): string | null {
   try {
@@ -45,15 +45,15 @@ export interface WatchDeps {
 }
 
 /**
- * Turns the loss of the journal into a failed sync, and that of the snapshot's directory into a failed save. It runs on
- * the acceptor.
+ * Reports the loss of the journal files as a failed fsync, and the loss of the RDB file's directory as a failed save.
+ * Runs on the acceptor.
  */
 export class DirectoryWatch {
   private readonly deps: WatchDeps;
   private readonly claims: Claims;
   private readonly control: JournalControl;
   private readonly journals: JournalWords[];
-  /** The last snapshot that the settings have named. */
+  /** The RDB path that the settings specified at the previous check. */
   private wantedSnapshot = '';
 
   constructor(deps: WatchDeps) {
@@ -67,7 +67,8 @@ export class DirectoryWatch {
     const { access, memory } = this.deps;
     if (memory.feedsKeeper || (access.stateBits() & STATE.loading) !== 0) return;
     const work = lockDataSet(access.process, WORK.watch);
-    // These two close and open the files. Other work runs on this thread, and leaves them open whenever it pauses.
+    // These two operations close and reopen the journal files, so the check is skipped. All other operations run on
+    // this thread, and the files are open whenever they yield.
     if (work === WORK.journalSwitch || work === WORK.reload) return;
     try {
       if (this.control.policy(0) === POLICY.none) this.checkSnapshot();
@@ -83,7 +84,8 @@ export class DirectoryWatch {
     if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;
     const directory = claims.pathOf('journal');
     const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && fstatSync(i32[fd]).nlink === 0;
-    // A move of a new data set that has failed halfway is completed by the next start.
+    // A manifest in the `.making` directory also counts, because the next start completes an interrupted move of a new
+    // data set.
     const lacksManifest = (): boolean =>
       [directory, `${directory}.making`].every((one) => fileIdentity(join(one, TOP_MANIFEST)) === '');
     const loss = lossOf(
@@ -95,7 +97,8 @@ export class DirectoryWatch {
         lacksManifest(),
     );
     if (loss === null) return;
-    // What is there now may be a backup, or another server's. So no rewrite or renewal may replace it.
+    // Drops the claim so that no rewrite or renewal overwrites what is at that path now, which may be a backup or
+    // another server's data.
     access.process[PROCESS.claimedDirectory] = 0;
     control.reportSyncFailure(0, ERRNO.ENOENT);
     control.wakeJournalThread();
@@ -107,14 +110,15 @@ export class DirectoryWatch {
     const { host, settings, snapshots } = this.deps;
     if (settings.text('save') === '' || snapshots.running) return;
     const path = join(settings.path('dir'), settings.path('dbfilename'));
-    // The lock follows CONFIG SET. If it cannot be had, the next save tries again and reports that.
+    // Moves the lock to the new path after CONFIG SET. If locking fails, the next save tries again and reports the
+    // error.
     if (path !== this.wantedSnapshot && path !== claims.pathOf('snapshot'))
       claims.attempt('snapshot', settings.path('dir'), settings.path('dbfilename'));
     this.wantedSnapshot = path;
     if (path !== claims.pathOf('snapshot')) return;
     const loss = lossOf(path, () => claims.isLost('snapshot'));
     if (loss === null) return;
-    // The next save claims the file again. If it succeeds, nothing is lost.
+    // The next save locks the file again. If that save succeeds, no data is lost.
     claims.release('snapshot');
     host.watch(snapshots.recordFailure(loss, true));
   }

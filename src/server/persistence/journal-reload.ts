@@ -1,4 +1,4 @@
-/** DEBUG RELOAD and DEBUG LOADAOF: empties memory and replays the journal files. */
+/** Implements DEBUG RELOAD and DEBUG LOADAOF: removes all keys from memory and replays the journal files. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { systemFiles } from '../../env/files.ts';
@@ -38,8 +38,9 @@ export interface ReloadDeps extends Loaders {
 }
 
 /**
- * Reloads the data. Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a
- * directory of its own and removes it afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
+ * Reloads the data. Returns null on success, or an error message. If the journal is disabled, DEBUG RELOAD writes a
+ * temporary data set into a separate directory and removes it afterwards, and DEBUG LOADAOF loads the data set that
+ * BGREWRITEAOF wrote, if there is one.
  */
 export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
   const { access, snapshots } = deps;
@@ -61,7 +62,7 @@ export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
 async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   const { settings, access, memory, loadsAof } = deps;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
-  // The directory of the start may be out of date, because `dir` may have changed since.
+  // The location is computed again, because `dir` may have changed since startup.
   const home = dataSetLocation(settings);
   if (!isOn && !hasNoDirectory(settings)) {
     const inUse = deps.claims.attempt('journal', home.parent, settings.path('appenddirname'));
@@ -77,7 +78,7 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   let errorText: string | null = null;
   if (isTemporary)
     errorText = await turnJournalOnSoon(location, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
-  // Memory is emptied next, so everything must be in the files.
+  // Memory is cleared next, so all published records must be in the files first.
   if (errorText === null && !writeOutJournals(memory)) errorText = CANNOT_WRITE;
   if (errorText === null) {
     const files = currentFiles(location, memory, written === null);
@@ -92,8 +93,8 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
 }
 
 /**
- * Replaces memory by what the open journals have written. The caller has the lock of the data set, and has set
- * STATE.loading.
+ * Replaces the in-memory data with the contents of the open journals' files. The caller must hold the data set lock and
+ * have set STATE.loading.
  */
 export async function replayOpenJournals(
   settings: SettingsStore,
@@ -112,14 +113,14 @@ async function empty(access: ShardAccess): Promise<void> {
   await underAllLatchesSoon(access, () => {
     for (const versions of access.versions) versions.reset();
     for (const space of access.spaces) for (let db = 0; db < space.rootCount; db++) space.flush(db);
-    // Records are replayed at time 0, and the time of a shard never runs backwards.
+    // Resets the shard's time, because records are replayed at time 0 and a shard's time otherwise never decreases.
     for (const header of access.headers) header.f64[SHARD_F64.newestMs] = 0;
   });
 }
 
 /**
- * Returns the files that each shard's manifest names. With `areOpen`, the last one is read only up to what the journal
- * has written.
+ * Returns the files listed in each shard's manifest. With `areOpen`, each shard's last file is limited to the size that
+ * its journal has written so far.
  */
 function currentFiles(location: DataSetLocation, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
   return Array.from({ length: memory.shards }, (_, shard) => {

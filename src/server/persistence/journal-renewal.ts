@@ -1,17 +1,17 @@
 /**
- * New journal files after a failed fsync (rule "a failed fsync is final"). The system may have dropped bytes of the old
- * files, so all data is written from memory into new ones. Until those are in use, writes are refused and reads are
- * served.
+ * Replaces the journal files after a failed fsync (rule "a failed fsync is final"). The kernel may have discarded dirty
+ * pages of the old files, so all data is written from memory into new files. Until the new files are in use, writes are
+ * rejected and reads are served.
  *
- * If any shard or rule has the policy `always`, this is not done: clients may have replies for writes that only the old
- * files hold. Writes then stay refused until a restart, which loads what the disk has.
+ * Renewal is skipped if any shard or durability rule has the policy `always`, because clients may have received replies
+ * for writes that only the old files contain. Writes are then rejected until a restart, which loads what is on disk.
  *
- *   lock     no other work on the data set
- *   bases    the background thread writes all data; writes are refused meanwhile, so nothing is missing later
- *   switch   under all latches: the new files replace the old ones, and the journals go on in new increments
+ *   lock     excludes other operations on the data set
+ *   bases    the background thread writes all data; writes are rejected meanwhile, so the bases miss nothing
+ *   switch   under all latches: the new files replace the old ones, and the journals continue in new increments
  *
- * Invariant 1: after a crash at any point a start finds the old files, as far as the disk has them, or the complete new
- *              ones.
+ * Invariant 1: after a crash at any point, recovery finds either the old files, as far as they reached the disk, or the
+ * complete new files.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -56,7 +56,7 @@ export class JournalRenewal {
   private readonly deps: RenewalDeps;
   private readonly control: JournalControl;
   private running = false;
-  /** The last error that was logged. */
+  /** The last error message that was logged, so that a repeated error is logged only once. */
   private lastProblem = '';
 
   constructor(deps: RenewalDeps) {
@@ -64,7 +64,7 @@ export class JournalRenewal {
     this.control = new JournalControl(deps.memory);
   }
 
-  /** Called after a failed sync. Tries once a second until the journals go on, or cannot. */
+  /** Starts the renewal after a failed fsync. Retries once a second until it succeeds or is no longer possible. */
   begin(): void {
     if (this.running) return;
     this.running = true;
@@ -99,7 +99,10 @@ export class JournalRenewal {
     );
   }
 
-  /** Returns null if it succeeded, or if other work has the data set. */
+  /**
+   * Makes one attempt. Returns an error message, or null if it succeeded or was skipped because a snapshot or another
+   * data set operation is running.
+   */
   private async attempt(): Promise<string | null> {
     const { access, snapshots } = this.deps;
     if (snapshots.running || lockDataSet(access.process, WORK.renewal) !== 0) return null;
@@ -124,7 +127,7 @@ export class JournalRenewal {
       try {
         this.switchFiles({ ...location, files: systemFiles }, written.bases);
       } catch (error) {
-        failure = error; // The latches must be released first.
+        failure = error; // Rethrown below, after the latches have been released.
       }
     });
     if (failure !== null) throw failure;

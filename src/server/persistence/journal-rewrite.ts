@@ -1,21 +1,21 @@
 /**
- * Rewrites the journal: the files of each shard become one base with the state at the cut, and one increment with all
- * records since.
+ * Rewrites the journal (BGREWRITEAOF): the files of each shard are replaced by one base with the state at the snapshot
+ * point (the *cut*), and one increment with all later records.
  *
- *   before   base 1, increment 1                              manifest: b1 i1
- *   cut      all latches: i1 is written out, i2 begins        manifest: b1 i1 i2
- *   sync     no latch: i1, i2 and their names
+ *   before   base 1, increment 1                                      manifest: b1 i1
+ *   cut      under all latches: i1 is written out, i2 begins          manifest: b1 i1 i2
+ *   sync     without latches: i1, i2 and their directories
  *   base     the background thread and its helpers write b2
- *   after    old files and remains of failed rewrites go      manifest: b2 i2
+ *   after    old files and leftovers of failed rewrites are removed   manifest: b2 i2
  *
- * Invariant 1: after a crash at any point each manifest names files that hold everything: the old ones and the new
- *              increment, or the new ones.
- * Invariant 2: when a manifest names a base, all shards are on stable storage up to its cut (rule "consistent cut"),
- *              because the old increments are synced before the base is begun.
- * Invariant 3: no durable position moves between the cut and the moment when the old increments, the new ones and the
- *              manifests are on stable storage. So after a power loss at any moment, recovery cuts at or after every
- *              durable position.
- * Invariant 4: all syncs run on the background thread, so the acceptor takes new connections while fsync is slow.
+ * Invariant 1: after a crash at any point, each manifest lists files that contain all data: either the old files and
+ * the new increment, or the new files.
+ * Invariant 2: when a manifest lists a base, all shards are on stable storage up to that base's snapshot point
+ * (rule "consistent cut"), because the old increments are synced before writing of the base starts.
+ * Invariant 3: no durable position advances from the snapshot point until the old increments, the new increments and
+ * the manifests are on stable storage. So after a power loss at any time, recovery truncates at or after every durable
+ * position.
+ * Invariant 4: all syncs run on the background thread, so the acceptor accepts new connections while fsync is slow.
  */
 import { statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -70,7 +70,7 @@ export interface RewriteDeps {
   access: ShardAccess;
   memory: JournalMemory;
   snapshots: Snapshots;
-  /** The shared state of saving, indexed by SAVE. */
+  /** The shared state of saves and rewrites, indexed by SAVE. */
   saves: Float64Array;
   log: Log;
 }
@@ -89,12 +89,15 @@ interface ShardPlan {
   fd: number;
 }
 
-/** Rewrites the journals of all shards. Calls `started` after the cut. Returns null, or why it failed. */
+/**
+ * Rewrites the journals of all shards. Calls `started` right after the snapshot point. Returns null on success, or an
+ * error message.
+ */
 export function rewriteJournals(deps: RewriteDeps, started: () => void): Promise<string | null> {
   return trackRewrite(deps, async () => new Rewrite(deps).run(started));
 }
 
-/** Runs a rewrite and notes its duration and outcome for INFO. Returns null, or why it failed. */
+/** Runs `rewrite` and records its duration and outcome for INFO. Returns null on success, or an error message. */
 export async function trackRewrite(
   { host, saves, log }: Pick<RewriteDeps, 'host' | 'saves' | 'log'>,
   rewrite: () => Promise<string | null>,
@@ -113,13 +116,14 @@ export async function trackRewrite(
   if (errorText !== STOPPED) saves[SAVE.rewriteFailed] = errorText === null ? 0 : 1;
   if (errorText === null) saves[SAVE.rewrites]++;
   else log.line('warning', `Background AOF rewrite failed: ${errorText}`);
-  // This comes last, so that INFO never shows the end of this rewrite with the outcome of the one before.
+  // Cleared last, so that INFO never shows this rewrite as finished together with the previous rewrite's outcome.
   saves[SAVE.rewriteBegunMs] = 0;
   return errorText;
 }
 
 /**
- * Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis.
+ * Runs BGREWRITEAOF while the journal is disabled. As in Redis, it writes a data set that a start with `appendonly yes`
+ * would load.
  */
 export function writeUnused(deps: RewriteDeps, started: () => void): Promise<string | null> {
   const { host, settings, memory, snapshots } = deps;
@@ -207,9 +211,9 @@ class Rewrite {
   }
 
   /**
-   * Makes the cut, after which the journals go on in their new increments. Returns null if the disk refused and all of
-   * them go on in the old ones. `isWhole` is false if the disk refused later: then some journals go on in the old ones,
-   * or the sync failed and writes are refused from now on.
+   * Takes the snapshot point and switches the journals to their new increments. Returns null if a disk error occurred
+   * before any journal was switched. `isWhole` is false if a disk error occurred later: then either some journals still
+   * use their old increments, or the fsync failed and writes are rejected from now on.
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
     const { memory, snapshots } = this.deps;
@@ -242,11 +246,11 @@ class Rewrite {
     return { cut, isWhole: isSynced && done.rotated === memory.shards };
   }
 
-  /** Creates the new increments, and the manifests that will name them. */
+  /** Creates the new, empty increments, and temporary manifests that list them. */
   private async prepare(): Promise<void> {
     const { prefix } = this.location;
     try {
-      // The manifests come first, so that a shard never has more than two open files.
+      // The manifests are written first, so that a shard never has more than two files open.
       await this.writeManifests(({ old, increment }) => ({
         base: old.base,
         increments: [...old.increments, increment],
@@ -263,8 +267,8 @@ class Rewrite {
   }
 
   /**
-   * Syncs old and new increments and their names, then lets durable positions move again. Returns false if a sync
-   * failed.
+   * Syncs the old and new increments and their directories, then allows durable positions to advance again. Returns
+   * false if a sync failed.
    */
   private async syncRotated(control: JournalControl, { heads, oldFds, rotated }: Rotated): Promise<boolean> {
     const newFds = this.plans.map(({ fd }) => fd);
@@ -281,7 +285,7 @@ class Rewrite {
     return errno === 0;
   }
 
-  /** Ends the snapshot without writing it. */
+  /** Aborts the rewrite: releases the snapshot without writing it, and returns the error message. */
   private async giveUp(cut: Cut): Promise<string> {
     const { snapshots, saves } = this.deps;
     saves[SAVE.stop] = 1;
@@ -316,7 +320,7 @@ class Rewrite {
     if (errno !== 0) throw new DataSetError(`fsync failed: ${errnoText(errno)}`);
   }
 
-  /** Runs file operations that block the acceptor, and counts their duration as a wait for the disk. */
+  /** Runs file operations that block the acceptor, and records their duration as a disk wait. */
   private blocking<T>(work: () => T): T {
     return this.waits.measure('rewrite', work);
   }
@@ -333,7 +337,10 @@ class Rewrite {
     systemFiles.rename(`${directory}/temp-${this.manifest}`, `${directory}/${this.manifest}`);
   }
 
-  /** Removes the new files of the shards from `first` on, which go on in their old ones. */
+  /**
+   * Removes the new increment and the temporary manifest of the shards from `first` on. These shards keep using their
+   * old files.
+   */
   private forgetIncrements(first = 0): void {
     for (const { directory, fd, increment } of this.plans.slice(first)) {
       if (fd >= 0) closeQuietly(systemFiles, fd);
@@ -342,7 +349,7 @@ class Rewrite {
     }
   }
 
-  /** Puts the new bases into the manifests and removes the old files. */
+  /** Replaces the manifests with ones that list only the new base and increment, and removes the old files. */
   private async finish(): Promise<void> {
     await this.writeManifests(({ base, increment }) => ({ base, increments: [increment] }));
     for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));

@@ -1,7 +1,7 @@
 /**
- * Turns the journal on and off while the server runs (CONFIG SET appendonly). To turn it on, a new data set with the
- * contents of memory is written under the latches of all shards. It replaces the old one, which lacks the writes since
- * the journal was turned off.
+ * Enables and disables the journal at run time (CONFIG SET appendonly). Enabling it writes the in-memory data as a new
+ * data set while holding the latches of all shards. The new data set replaces the old one, which lacks the writes made
+ * while the journal was disabled.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
@@ -39,8 +39,8 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
 }
 
 /**
- * Turns the journal on with a new data set in `location`. `libraries` is called under all latches. Returns null, or why
- * it failed.
+ * Enables the journal with a new data set in `location`. Blocks the thread, and calls `libraries` under all latches.
+ * Returns null on success, or an error message.
  */
 export function turnJournalOn(
   location: DataSetLocation,
@@ -61,8 +61,8 @@ export function turnJournalOn(
 }
 
 /**
- * Turns the journal on for a reload by the acceptor, whose event loop runs while it waits for the latches. Includes
- * keys whose durability rule is `none`, but no function libraries, because a reload keeps them in memory.
+ * Enables the journal for a reload. The acceptor's event loop keeps running while it waits for the latches. The data
+ * set includes keys whose durability rule is `none`, but no function libraries, because a reload keeps those in memory.
  */
 export async function turnJournalOnSoon(
   location: DataSetLocation,
@@ -96,7 +96,8 @@ function writeAndOpen(
 ): void {
   const location = { ...where, files: new DiskWaits(memory).measuredFiles('admin') };
   const journals = allJournals(memory);
-  // Positions never restart, because replies may wait for them.
+  // The new files continue at the current positions instead of 0, because pending replies may be waiting for those
+  // positions.
   const starts = journals.map((journal) => journal.head());
   const dataSet = replaceDataSet(
     location,
@@ -121,9 +122,9 @@ function setAll(memory: JournalMemory, policy: Policy): void {
 }
 
 /**
- * Turns the journal off once everything published is written and synced. If the disk refuses, the files are closed as
- * they are, and what they lack is in memory only. If a shard or rule has the policy `always`, the journal stays on.
- * Returns null, or why it stays on.
+ * Disables the journal after writing and syncing all published records. On a disk error the files are closed as they
+ * are, and the missing records exist only in memory; but if any shard or durability rule has the policy `always`, the
+ * journal stays enabled. Returns null, or an error message if it stays enabled.
  */
 export function turnJournalOff(access: ShardAccess, memory: JournalMemory): string | null {
   let closed = false;
@@ -136,9 +137,7 @@ export function turnJournalOff(access: ShardAccess, memory: JournalMemory): stri
   return closed ? null : CANNOT_WRITE;
 }
 
-/**
- * Turns the journal off from the acceptor, even if the disk refuses. Use it only if the files are not needed any more.
- */
+/** Disables the journal from the acceptor, even on a disk error. Use it only if the files are no longer needed. */
 export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMemory): Promise<void> {
   await underAllLatchesSoon(access, () => {
     if (!close(memory)) closeUnwritten(memory);
@@ -157,7 +156,7 @@ export function promisesAlways(access: ShardAccess, memory: JournalMemory): bool
   return new DurabilityRules(rulesText(access.process, DURABILITY_RULES)).hasAlways;
 }
 
-/** Closes the files without writing the rest. Called under all latches. */
+/** Closes the journal files and discards the unwritten records. The caller must hold all latches. */
 export function closeUnwritten(memory: JournalMemory): void {
   const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
   const fds = words.map(({ i32, fd }) => i32[fd]);

@@ -1,4 +1,6 @@
-/** Writes out journals when no other thread will: at the end of the process, and before the files are read again. */
+/**
+ * Writes pending journal records to the files when no other thread will do so: at process exit, and before a reload.
+ */
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import { Journal } from '../../storage/journal/journal.ts';
@@ -8,8 +10,8 @@ import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 const MAX_WAIT_MS = 1000;
 
 /**
- * Writes everything published to the files. Blocks the thread, for at most a second if another thread is in the middle
- * of a write or has died in one. Returns false if something could not be written.
+ * Writes all published records to the files, without fsync. Blocks the thread, and gives up after a second if another
+ * thread is in the middle of a write or died during one. Returns false if some records could not be written.
  */
 export function writeOutJournals(memory: JournalMemory): boolean {
   const control = new JournalControl(memory);

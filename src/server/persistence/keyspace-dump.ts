@@ -6,12 +6,12 @@ import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 
-/** The receiver of the records: a base file, or a journal in use. */
+/** The destination of the records: a base file, or an open journal. */
 export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
 
 /**
- * Records each key, except those that `rules` leave out, as the command that creates it. Called under the shard's
- * latch. Throws if the disk refuses.
+ * Writes each key as the SET or RESTORE command that recreates it, except keys whose durability rule is `none`. The
+ * caller must hold the shard's latch. Throws on a disk error.
  */
 export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: DurabilityRules): void {
   for (let db = 0; db < ks.databases; db++)
@@ -22,8 +22,8 @@ export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: Durability
 }
 
 /**
- * Records function libraries and definitions (latin1). They belong into the journal of shard 0: a replay takes them
- * from there only.
+ * Writes function libraries and feature definitions (latin1 strings) as records. `writer` must belong to shard 0,
+ * because replay reads them only from that shard.
  */
 export function dumpLibraries(codes: readonly string[], writer: RecordSink): void {
   for (const code of codes) {
@@ -36,8 +36,8 @@ export function dumpLibraries(codes: readonly string[], writer: RecordSink): voi
 }
 
 /**
- * Records what a change of the rules requires: the values of keys that are journalled from now on, and a DEL for keys
- * that no longer are, because a restart would bring back their old values.
+ * Writes the records that a change of the durability rules requires: the value of each key that is journalled from now
+ * on, and a DEL for each key that no longer is, because a restart would otherwise restore its stale value.
  */
 export function dumpChanged(ks: Keyspace, writer: RecordSink, before: DurabilityRules, after: DurabilityRules): void {
   for (let db = 0; db < ks.databases; db++)

@@ -1,5 +1,6 @@
 /**
- * Changes the memory rules while the server runs: counts the bytes of all keys anew, under the latches of all shards.
+ * Changes the `memory-rule` setting at run time. The memory of every key is recounted while holding the latches of all
+ * shards.
  */
 import { MemoryRules } from '../../engine/api/rules/memory-rules.ts';
 import { MEMORY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
@@ -8,14 +9,17 @@ import { underAllLatches } from '../threads/all-latches.ts';
 
 type Shards = Pick<ShardAccess, 'latches' | 'latchPriority' | 'spaces' | 'process'>;
 
-/** Puts new rules in force. */
+/**
+ * Applies a new `memory-rule` value. If it changed, recounts the memory of every key while holding all shard latches,
+ * which blocks all clients.
+ */
 export function switchMemoryRules(access: Shards, text: string): void {
   underAllLatches(access, () => {
     if (rulesText(access.process, MEMORY_RULES) !== text) countByRules(access, text);
   });
 }
 
-/** Puts new rules in force and recounts all keys. The caller must hold all latches. */
+/** Activates the memory rules in `text` and recounts the memory of every key. The caller must hold all latches. */
 export function countByRules({ spaces, process }: Pick<Shards, 'spaces' | 'process'>, text: string): void {
   const rules = text === '' ? null : new MemoryRules(text);
   const patternsOf = (of: string): string =>
@@ -25,17 +29,20 @@ export function countByRules({ spaces, process }: Pick<Shards, 'spaces' | 'proce
       .join(' ');
   const hasOtherKeys = patternsOf(text) !== patternsOf(rulesText(process, MEMORY_RULES));
   for (const ks of spaces) {
-    // An index has charged its memory to the old rules, and only building it again charges the new ones.
+    // A secondary index has charged its memory to the old rules' accounts. Only rebuilding it charges the new accounts.
     if (hasOtherKeys) ks.index?.reset();
     ks.accounts.follow(rules);
     ks.recount();
-    // This thread changes no keys by itself.
+    // Detaches this thread from the rules again, because it does not modify keys itself.
     ks.accounts.follow(null);
   }
   setRulesText(process, MEMORY_RULES, text);
 }
 
-/** Recounts all keys after a load, which charges no accounts. The caller must hold all latches. */
+/**
+ * Recounts the memory of every key after a load, because loading does not update the rules' accounts. The caller must
+ * hold all latches.
+ */
 export function recountByRules(access: Pick<Shards, 'spaces' | 'process'>): void {
   const text = rulesText(access.process, MEMORY_RULES);
   if (text !== '') countByRules(access, text);

@@ -7,12 +7,13 @@ import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { SavePipe } from '../threads/background-tasks.ts';
 import type { BackgroundPace } from './background-pace.ts';
 
-/** The longest time for which writes of clients wait because of a slow replica. */
+/** The polling interval while the pipe is full. It bounds how long client writes wait because of a slow replica. */
 const POLL_MS = 2;
 
 /**
- * `write` blocks while the pipe is full, unless it may drop the slowest reader. It throws SnapshotStopped when no
- * reader is left.
+ * An RdbSink that writes to a broadcast pipe. `write` blocks while the pipe is full, unless snapshot memory is
+ * exhausted and `dropsSlowReaders` allows it to drop the slowest reader. It throws SnapshotStopped when no reader is
+ * left.
  */
 export class PipeSink implements RdbSink {
   /** The number of bytes written so far. */

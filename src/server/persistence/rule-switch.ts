@@ -1,8 +1,9 @@
 /**
- * Changes the durability rules (rule "durability by key") while the server runs. Under the latches of all shards, the
- * journals get what the new rules require, and a new rules number makes every thread read the rules again.
+ * Changes the durability rules (rule "durability by key") at run time. While holding the latches of all shards, it
+ * appends the records that the new rules require to the journals, and increments the rules' version so that every
+ * thread reads them again.
  *
- * Invariant 1: if a key is journalled, its value is in the journal; if it is not, the journal has no value of it.
+ * Invariant 1: the journal contains the value of every journalled key, and no value of any other key.
  */
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { systemClock } from '../../env/clock.ts';
@@ -23,7 +24,10 @@ export interface RuleTargets {
   memory: JournalMemory;
 }
 
-/** Puts new rules in force. Returns null, or why it failed; then the old rules stay. */
+/**
+ * Applies a new `durability-rule` value. Returns null on success, or an error message, in which case the old rules stay
+ * active.
+ */
 export function switchRules(targets: RuleTargets, text: string): string | null {
   const { access, memory } = targets;
   let errorText: string | null = null;
@@ -41,10 +45,11 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
   return errorText;
 }
 
-/** Journals what the change of rules requires. Returns false if the disk refused. */
+/** Journals the keys that the change of rules adds or removes (see dumpChanged). Returns false on a disk error. */
 function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
   if (!before.hasNone && !after.hasNone) return true;
-  // With a keeper the rules are set once, before the regions load.
+  // With a durability provider the rules are set only once, before the regions are loaded, so there is nothing to
+  // journal.
   if (memory.feedsKeeper) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
@@ -58,7 +63,7 @@ function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules
   return true;
 }
 
-/** Appends records to a journal in use, under its latch, and writes them to the file at once. */
+/** Appends records to an open journal, and writes them to its file on this thread. The shard's latch must be held. */
 class LiveSink implements RecordSink {
   readonly journal: Journal;
   private readonly control: JournalControl;
@@ -88,7 +93,7 @@ class LiveSink implements RecordSink {
     }
   }
 
-  /** Writes and syncs the rest. Returns false if the disk refused. */
+  /** Writes the remaining records and syncs the file. Returns false on a disk error. */
   finish(files: Files): boolean {
     if (this.records === 0) return true;
     this.drain();

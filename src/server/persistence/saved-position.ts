@@ -1,9 +1,9 @@
 /**
- * Keeps the position in the replication history beside the journal, from a clean shutdown to the next start. After a
- * crash there is no such file, because the journal may have more or fewer changes than the replicas.
+ * Stores the replication id and offset in a file next to the journal, from a clean shutdown until the next start. After
+ * a crash the file does not exist, because the journal may then contain more or fewer changes than the replicas.
  *
- * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it
- * before any change.
+ * Invariant: the file is valid only for the data set id and the journal positions that it lists, and startup removes it
+ * before any data changes.
  */
 
 import { crc32 } from 'node:zlib';
@@ -22,7 +22,7 @@ const NAME = 'skein.replication';
 
 function format(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): string {
   const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
-  // Earlier versions wrote no dialect, and their files must stay valid.
+  // The default dialect is omitted, because earlier versions wrote no dialect and their files must stay valid.
   const fields = positionFields(position).filter(([name, value]) => name !== DIALECT_FIELD || value !== 'redis-7');
   const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...fields];
   const text = lines.map((words) => `${words.join(' ')}\n`).join('');

@@ -1,6 +1,6 @@
 /**
- * Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has
- * grown.
+ * Decides when to take a snapshot or rewrite the journal: on request, at save points, and when the journal has grown
+ * enough.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -21,7 +21,7 @@ import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
 const SAVE_RETRY_MS = 5000;
-/** The delay of automatic rewrites after a failed one. It doubles with each failure. */
+/** How long automatic rewrites are suspended after a failed rewrite. The delay doubles with each further failure. */
 const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
 const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
@@ -31,18 +31,21 @@ export interface SavingDeps {
   settings: SettingsStore;
   log: Log;
   access: ShardAccess;
-  /** The shared state of saving, indexed by SAVE. */
+  /** The shared state of saves and rewrites, indexed by SAVE. */
   saves: Float64Array;
   journal: JournalMemory;
   snapshots: Snapshots;
-  /** Returns what a rewrite compacts in place of the journals, if a feature keeps the data. */
+  /**
+   * Returns the durability provider, if there is one. A rewrite then compacts the provider's log instead of the
+   * journals.
+   */
   dataKeeper: () => { compact(): Promise<string | null> } | undefined;
 }
 
 /** Starts snapshots and journal rewrites on the acceptor, one at a time, for commands and from its periodic `tick`. */
 export class Saving {
   private readonly deps: SavingDeps;
-  /** True if BGSAVE SCHEDULE has asked for a snapshot after the current one. */
+  /** True if BGSAVE SCHEDULE has requested a snapshot to start after the running one. */
   private scheduled = false;
   private rewriteDelayMs = 0;
   private noRewriteBeforeMs = 0;
@@ -51,11 +54,14 @@ export class Saving {
     this.deps = deps;
   }
 
-  /** Runs SAVE, BGSAVE or BGREWRITEAOF. Answers SAVE at the end, and the others once they have begun. */
+  /**
+   * Runs SAVE, BGSAVE or BGREWRITEAOF, and passes the RESP reply to `answer`: for SAVE when it has finished, for the
+   * other two when they have started.
+   */
   async save(how: SaveHow, answer: (reply: string) => void): Promise<void> {
     const { access, snapshots } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
-    // The shutdown takes the last snapshot itself.
+    // Rejected because the shutdown procedure takes the final snapshot itself.
     if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
     if (hasNoDirectory(this.deps.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
     if (how === 'rewrite') return this.rewrite(answer);
@@ -87,7 +93,10 @@ export class Saving {
     return '+Scheduled background saving cancelled\r\n';
   }
 
-  /** Rewrites the journal, or schedules that if other work is under way. `answer` is null if no client asked. */
+  /**
+   * Rewrites the journal, or schedules the rewrite if a snapshot or another data set operation is running. `answer` is
+   * null for an automatic or scheduled rewrite.
+   */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
     const { saves, snapshots, access } = this.deps;
     const keeper = this.deps.dataKeeper();

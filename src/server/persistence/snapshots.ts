@@ -1,9 +1,10 @@
 /**
- * Snapshots, as the acceptor runs them: fixes the moment of the cut, has the background thread write the files, notes
- * the outcome.
+ * The acceptor's side of snapshots: takes the snapshot point (the *cut*), has the background thread write the files,
+ * and records the outcome.
  *
- * Invariant 1: there is one snapshot at a time. When it ends, no shard keeps old bytes.
- * Invariant 2: the background thread runs before the cut. If it cannot start, no snapshot has begun.
+ * Invariant 1: only one snapshot runs at a time. After it has finished, no shard retains copy-on-write data for it.
+ * Invariant 2: the background thread is started before the snapshot point. If the thread cannot start, no snapshot has
+ * begun.
  */
 
 import { crc32 } from 'node:zlib';
@@ -37,20 +38,25 @@ import { workerRange } from '../threads/worker-count.ts';
 import { BackgroundThread } from './background-thread.ts';
 import { claimsOf } from './directory-claim.ts';
 
-/** With less data a snapshot is over before clients notice it. */
+/**
+ * The data size from which copy-on-write memory is prefaulted. With less data, a snapshot finishes before clients
+ * notice it.
+ */
 const LARGE_BYTES = 64 * 1024 * 1024;
-/** Memory for old bytes that is prefaulted before the cut, per pool. */
+/** How much copy-on-write memory is prefaulted in each page pool before the snapshot point. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
-/** A helper takes memory, and time to start and to compile its code. That pays for this much data. */
+/**
+ * One helper thread is started per this much data. With less, its memory and its startup and JIT time do not pay off.
+ */
 const BYTES_PER_HELPER = 128 * 1024 * 1024;
 const STOP_POLL_MS = 2;
-/** The name of a file of the data set while it is being written. */
+/** The temporary name of a base file while it is being written. */
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
 
 /**
- * Returns the name of a temporary snapshot in `dir`, which is that of Redis for the usual dbfilename. Servers that
- * share `dir` may have the same process id, in one program or in two containers, but the lock gives them different
- * values of dbfilename.
+ * Returns the name of a temporary RDB file in `dir`. For the default dbfilename it is the name that Redis uses;
+ * otherwise it includes a hash of dbfilename. Servers that share `dir` may have the same process id (in one program, or
+ * in two containers), but the file lock guarantees that their dbfilename differs.
  */
 export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem = String(process.pid)): string {
   const name = settings.path('dbfilename');
@@ -62,46 +68,59 @@ export interface SnapshotDeps {
   settings: SettingsStore;
   log: Log;
   access: ShardAccess;
-  /** The shared state of saving, indexed by SAVE. */
+  /** The shared state of saves and rewrites, indexed by SAVE. */
   saves: Float64Array;
   shared: SharedMemory;
   journal: JournalMemory;
-  /** The thread number of the background thread. No other thread has a higher one, so its helpers take those. */
+  /**
+   * The thread number of the background thread. It is the highest number in use, so helper threads take the numbers
+   * after it.
+   */
   thread: number;
-  /** Returns true if the process is near the memory limit of its container. Then no helper starts. */
+  /**
+   * Returns true if the process is near the memory limit of its container. No helper threads are started in that case.
+   */
   isMemoryShort: () => boolean;
-  /** Returns the number of changes by all workers. */
+  /** Returns the total number of data changes made by all workers. */
   changes: () => number;
-  /** Returns true while memory may lack committed data, which a saved file must not. */
+  /**
+   * Returns true while committed data may not have been applied in memory yet. A save fails then, because the file
+   * would be incomplete.
+   */
   isBehind: () => boolean;
-  /** Returns true while the feature that keeps the data needs what is left of the disk. */
+  /** Returns true while the durability provider needs the remaining disk space. A save fails then. */
   isDiskFull: () => boolean;
   /**
-   * Returns true if a feature keeps the data durable. The RDB file is only a copy then, so its failure stops no write.
+   * Returns true if there is a durability provider. The RDB file is then only a copy, so a failed save does not block
+   * writes.
    */
   hasDataKeeper: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
   aux: () => [string, string][];
-  /** Returns the position in the replication history, or null. Called under all latches. */
+  /**
+   * Returns the current replication id and offset, or null if there is no replication history. Called under all
+   * latches.
+   */
   streamPosition: () => StreamPosition | null;
 }
 
 /**
- * The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them.
+ * Selects the hidden databases for a snapshot instead of the visible ones, and supplies the function libraries that
+ * belong to them.
  */
 export interface HiddenData {
   libraries: string[];
 }
 
-/** The state of all shards at the cut. */
+/** The state of all shards at the snapshot point. */
 export interface Cut {
   /** The table roots and the numbers of keys with an expiry time, indexed by shard and database. */
   roots: number[][];
   expiries: number[][];
   changes: number;
   libraries: string[];
-  /** The text of the durability rules. */
+  /** The value of `durability-rule` at the snapshot point. */
   rules: string;
   /** The number of keys in the shards of the snapshot. */
   keys: number;
@@ -114,7 +133,9 @@ export class Snapshots {
   lastFailureMs = Number.NEGATIVE_INFINITY;
   private readonly deps: SnapshotDeps;
   private readonly background: BackgroundThread;
-  /** The monotonic time at which the last successful save began, or that of the start before the first save. */
+  /**
+   * The monotonic time at which the last successful save began. Before the first save it is the server's start time.
+   */
   lastSaveMs: number;
   private readonly nowMs: () => number;
   private busy = false;
@@ -128,7 +149,7 @@ export class Snapshots {
     this.lastSaveMs = this.nowMs();
   }
 
-  /** True while a snapshot of any kind is under way. */
+  /** True while a snapshot of any kind is in progress. */
   get running(): boolean {
     return this.busy;
   }
@@ -139,9 +160,9 @@ export class Snapshots {
   }
 
   /**
-   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed.
-   * `inBackground` means that no client waits for the outcome, so writes are refused after a failure
-   * (stop-writes-on-bgsave-error).
+   * Saves all data to the file `dbfilename`. Calls `started` right after the snapshot point. Returns null on success,
+   * or an error message. `inBackground` means that no client waits for the outcome, so a failure causes writes to be
+   * rejected (stop-writes-on-bgsave-error).
    */
   async save(started: () => void, inBackground = true): Promise<string | null> {
     const { settings, access, log, saves } = this.deps;
@@ -152,7 +173,7 @@ export class Snapshots {
       if (inUse !== null) return this.recordFailure(inUse, inBackground);
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      // As in Redis, a BGSAVE into a directory that takes no files begins, and then fails.
+      // As in Redis, a BGSAVE into a directory that is not writable is reported as started, and then fails.
       started();
       return this.recordFailure(error.message, inBackground);
     }
@@ -196,7 +217,7 @@ export class Snapshots {
     return null;
   }
 
-  /** Logs why a save has failed, and returns that. `inBackground` is that of `save`. */
+  /** Records and logs a failed save, and returns `errorText`. `inBackground` has the same meaning as in `save`. */
   async recordFailure(errorText: string, inBackground: boolean): Promise<string> {
     if (inBackground) await this.recordOutcome(true);
     this.lastFailureMs = this.nowMs();
@@ -204,7 +225,10 @@ export class Snapshots {
     return errorText;
   }
 
-  /** Sets the outcome for INFO and for the gate (rule "decide under the latch"). */
+  /**
+   * Publishes the outcome of a save to INFO, and updates STATE.saveFailed for the gate under all latches
+   * (rule "decide under the latch").
+   */
   private async recordOutcome(failed: boolean): Promise<void> {
     const { saves, access } = this.deps;
     saves[SAVE.failed] = failed ? 1 : 0;
@@ -214,10 +238,10 @@ export class Snapshots {
   }
 
   /**
-   * Begins a snapshot: notes the state of all shards under all latches. From then on old bytes are kept, and `write`
-   * must follow. `also` runs first under the same latches; if it returns false, there is no snapshot and the result is
-   * null. If `shards` is given, `write` gets only those. Throws an error with `syscall` if the background thread cannot
-   * start.
+   * Begins a snapshot: captures the state of all shards under all latches and enables copy-on-write. The caller must
+   * then call `write`, which releases the snapshot. `also` runs first under the same latches; if it returns false, no
+   * snapshot is taken and the result is null. If `shards` is given, only those shards are captured and may be passed to
+   * `write`. Throws an error with a `syscall` property if the background thread cannot start.
    */
   async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
     if (this.busy) throw new Error('snapshot: another one is under way');
@@ -259,7 +283,7 @@ export class Snapshots {
     return agreed ? cut : null;
   }
 
-  /** Prefaults memory for old bytes, so that commands do not wait for the system's page faults. */
+  /** Prefaults memory for copy-on-write data, so that commands do not stall on page faults during the snapshot. */
   private async prefaultStores(): Promise<void> {
     for (const pool of this.deps.access.pools) {
       const keeper = new PoolKeeper(pool, () => null);
@@ -267,15 +291,19 @@ export class Snapshots {
     }
   }
 
-  /** Returns how many old bytes the snapshot may keep. */
+  /** Returns the maximum number of bytes that the snapshot may use for copy-on-write data. */
   private memoryBound(): number {
     const { settings, access } = this.deps;
     const freeBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().freeBytes, 0);
-    // Old bytes cannot be refused, so they must leave pages for the logs.
+    // Limited to a quarter of the free pages: copy-on-write allocations cannot be rejected, and the journals and the
+    // replication stream need pages as well.
     return Math.min(snapshotMemoryBound(settings, access.liveBytes()), freeBytes / 4);
   }
 
-  /** Returns how to save the use of keys, or null. As in Redis, files have it only if the policy needs it. */
+  /**
+   * Returns the parameters for saving each key's LRU or LFU data, or null to omit it. As in Redis, it is saved only if
+   * the eviction policy needs it.
+   */
   private savedUsage(): SavedUsage | null {
     const { settings } = this.deps;
     if (!needsUsage(settings)) return null;
@@ -288,8 +316,8 @@ export class Snapshots {
   }
 
   /**
-   * Writes all shards of a cut into files and ends the snapshot. With `isWhole`, includes keys whose durability rule is
-   * `none`, and the position in the replication history.
+   * Writes the captured shards to `files` and releases the snapshot. With `isWhole`, the output also includes keys
+   * whose durability rule is `none`, and the replication id and offset.
    */
   async write(
     cut: Cut,
@@ -325,8 +353,8 @@ export class Snapshots {
   }
 
   /**
-   * Returns how many threads may help to write this number of files. Each replaces a worker that is not in service,
-   * so they use no more cores and no more memory than the setting `workers` allows.
+   * Returns how many helper threads to use for this number of files. Each helper takes the place of a worker that is
+   * not in service, so the server uses no more cores or memory than the `workers` setting allows.
    */
   private helpersFor(files: number): number {
     const { settings, shared, access, thread, isMemoryShort } = this.deps;
@@ -336,7 +364,10 @@ export class Snapshots {
     return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
   }
 
-  /** Runs `work` directly before a `cut` or after a `write`, as part of that snapshot: `running` stays true. */
+  /**
+   * Runs `work` with `running` set, so that no other snapshot can start. Use it for steps directly before a `cut` or
+   * after a `write`.
+   */
   async whileRunning(work: () => Promise<void>): Promise<void> {
     if (this.busy) throw new Error('snapshot: another one is under way');
     this.busy = true;
@@ -347,7 +378,10 @@ export class Snapshots {
     }
   }
 
-  /** Syncs files and directories on another thread. Throws an error with `syscall` if none can start. */
+  /**
+   * Syncs files and directories on another thread. Rejects with an error that has a `syscall` property if no thread can
+   * be started.
+   */
   sync(task: SyncTask): Promise<SyncResult> {
     return this.background.sync(task, !this.deps.isMemoryShort());
   }
@@ -360,15 +394,15 @@ export class Snapshots {
   }
 
   /**
-   * Tells a save in the background to stop. Returns false if there is none. Other snapshots go on, because something
-   * waits for them.
+   * Asks a running background save to stop. Returns false if there is none. Other kinds of snapshot are not cancelled,
+   * because a client or replica is waiting for them.
    */
   cancelBackgroundSave(): boolean {
     if (this.savesInBackground) this.deps.saves[SAVE.stop] = 1;
     return this.savesInBackground;
   }
 
-  /** Stops the snapshot under way, if any, and waits for its end. */
+  /** Stops the running snapshot, if any, and waits until it has finished. */
   async stop(): Promise<void> {
     while (this.busy) {
       this.deps.saves[SAVE.stop] = 1;
@@ -376,7 +410,7 @@ export class Snapshots {
     }
   }
 
-  /** Copies the setting rdb-key-save-delay to where the background thread reads it. */
+  /** Copies the rdb-key-save-delay setting into shared memory, where the background thread reads it. */
   readDelay(): void {
     this.deps.saves[SAVE.keyDelayMicros] = this.deps.settings.number('rdb-key-save-delay');
   }

@@ -1,9 +1,10 @@
 /**
- * Changes state of the whole server under the latches of all shards (rule "decide under the latch").
+ * Changes server-wide state under the latches of all shards (rule "decide under the latch").
  *
- * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round takes all or none.
- * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it.
- *              Then it tries nothing before it has priority, because its position in the queue cannot be given back.
+ * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round acquires all or
+ * none.
+ * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it. It
+ * then attempts no acquisition until it has priority, because it cannot withdraw from the priority queue.
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latch.ts';
@@ -16,12 +17,12 @@ const NAP_MS = 0.1;
 const PAUSE_MS = 1;
 const ROUNDS_BEFORE_PRIORITY = 8;
 
-/** What is needed of ShardAccess. */
+/** The members of ShardAccess that are needed to acquire all latches. */
 export type LatchSet = Pick<ShardAccess, 'latches' | 'latchPriority'>;
 
 /**
- * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has them: for workers and
- * rare changes, never for a client's data command. If `change` throws, the latches stay taken.
+ * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has acquired them, so use
+ * it on workers for rare changes, never for a client's data command. If `change` throws, the latches stay held.
  */
 export function underAllLatches(access: LatchSet, change: () => void): void {
   for (let round = 0; !takeAll(access, round); round++) sleep(NAP_MS);
@@ -30,8 +31,8 @@ export function underAllLatches(access: LatchSet, change: () => void): void {
 }
 
 /**
- * Works like underAllLatches, but lets the event loop run while it waits. The acceptor needs that to notice signals and
- * deaths of threads.
+ * Like underAllLatches, but lets the event loop run while waiting. The acceptor needs that to detect signals and thread
+ * deaths.
  */
 export async function underAllLatchesSoon(access: LatchSet, change: () => void): Promise<void> {
   for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);

@@ -13,34 +13,36 @@ export interface SaveFile {
   directory: string;
   workingName: string;
   finalName: string;
-  /** Set if a client waits for the file: the memory in which DiskWaits measures the file's syncs. */
+  /**
+   * Set if a client waits for the file: the shared memory in which DiskWaits records the duration of the file's fsyncs.
+   */
   waitsMemory?: JournalMemory;
 }
 
-/** An RDB file that goes to replicas, not to the disk. */
+/** An RDB payload that is streamed to replicas instead of written to disk. */
 export interface SavePipe {
   shards: readonly number[];
   pipe: PipeMemory;
-  /** The workers that read it. */
+  /** The workers that read from the pipe. */
   workers: readonly number[];
-  /** If true, a reader is removed when writes of clients would have to wait for it. */
+  /** If true, a slow reader is dropped rather than making client writes wait for it. */
   dropsSlowReaders: boolean;
   /**
-   * If true, RESTORE commands are sent instead of a file, for a slot migration. `SaveTask.roots` are then the tables of
-   * slots.
+   * If true, RESTORE commands are sent instead of an RDB file, for a slot migration. `SaveTask.roots` then refers to
+   * the per-slot tables.
    */
   asCommands?: boolean;
 }
 
-/** Writes one file of a snapshot that has begun, and releases its shards. */
+/** The task that writes one file of a snapshot in progress, and then releases the file's shards from the snapshot. */
 export interface SaveTask {
   shared: SharedMemory;
-  /** The thread number of writer 0. Those of the other writers follow it. */
+  /** The thread number of writer 0. The other writers use the following numbers. */
   thread: number;
-  /** A number below MAX_WRITERS that no other running task has. */
+  /** This task's writer index, below MAX_WRITERS and unique among the running tasks. */
   writer: number;
   file: SaveFile | SavePipe;
-  /** Progress, and the request to stop, see src/engine/stats/save-state.ts. */
+  /** The shared memory for progress counters and the stop request. See src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
   /**
    * The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard
@@ -48,9 +50,9 @@ export interface SaveTask {
    */
   roots: readonly (readonly number[])[];
   expiries: readonly (readonly number[])[];
-  /** The durability rules. Keys with `none` are left out; with '' the file has all keys. */
+  /** The durability rules. Keys with the policy `none` are omitted; with '' the file contains all keys. */
   rules: string;
-  /** How the use of keys is saved, which follows maxmemory-policy, or null if it is not saved. */
+  /** Which access statistics (LRU or LFU) are saved per key, depending on maxmemory-policy, or null for none. */
   usage: SavedUsage | null;
   /** The code of the function libraries (latin1), which is saved in the file with shard 0. */
   libraries: readonly string[];
@@ -67,7 +69,10 @@ export interface SyncTask {
   directories: readonly string[];
 }
 
-/** `errno` is 0 on success. Otherwise syncing `fd` has failed, where -1 stands for a directory. */
+/**
+ * The outcome of a SyncTask. `errno` is 0 on success. Otherwise the fsync of `fd` has failed, where -1 means a
+ * directory.
+ */
 export interface SyncResult {
   errno: number;
   fd: number;
@@ -80,7 +85,7 @@ export const STOPPED = 'it was stopped';
 export interface SaveResult {
   errorText: string;
   keys: number;
-  /** The keys that were written without data that the dialect lacks. */
+  /** The number of keys that were written without some attribute, because the dialect does not support it. */
   lossyKeys: number;
   fileBytes: number;
   longestSliceMs: number;

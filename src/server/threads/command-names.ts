@@ -3,7 +3,7 @@
 import { renamedCommands } from '../../config/settings-codec-security.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 
-/** Returns the command table with the names that clients of this server use. */
+/** Returns the command table with the renames of `setting` (`rename-command`) applied. Does not modify `all`. */
 export function commandsNamedBy(all: CommandTable, setting: string): CommandTable {
   if (setting === '') return all;
   const commands = all.copy();

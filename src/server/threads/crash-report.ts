@@ -1,10 +1,10 @@
-/** The log entry for a process that ends because of a bug or a signal. */
+/** Formats the crash report that is logged when a bug or a signal terminates the process. */
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /**
- * Returns the text of the report. `error` says what happened, followed by the stack of the thread in which it happened,
- * if that is known. Node.js shows no thread the stack of another one.
+ * Returns the crash report. `error` is a one-line description, optionally followed by the stack trace of the failing
+ * thread. The report has no stacks of other threads, because Node.js does not expose them.
  */
 export function crashReport(error: string, access: ShardAccess, nowMs: number): string {
   const [what, ...stack] = error.split('\n');

@@ -1,6 +1,6 @@
 /**
- * The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the
- * system.
+ * Maintains the free pages, on the acceptor: prefaults the pages that growing data will need, and returns surplus pages
+ * to the OS.
  */
 import { PAGE_BYTES } from '../../../native-free-shm/memory/arena-layout.ts';
 import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
@@ -11,15 +11,15 @@ import { pageDiscarder, preferHugePages } from '../../env/page-advice.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 
-/** Less data than this fits into the processor's cache of addresses with small pages, too. */
+/** Huge pages are requested only from this data size on. Less data fits into the TLB even with small pages. */
 const MIN_HUGE_BYTES = 4 * 2 ** 20;
 /**
- * When the data has shrunk by this much, the load that made it has probably left free space in the heap of the C
- * library, too.
+ * After this much memory was returned to the OS, the C library's heap is also trimmed, because the workload that
+ * created the data has probably left free space there.
  */
 const TRIM_AFTER_BYTES = 128 * 2 ** 20;
 
-/** Runs the keepers of all pools, one step per iteration of the event loop. */
+/** Runs the maintenance of all page pools, one step per event loop iteration. */
 export class FreePages {
   private readonly keepers: readonly PoolKeeper[];
   private readonly access: ShardAccess;
@@ -40,14 +40,15 @@ export class FreePages {
   }
 
   /**
-   * Plans the next steps. It is called a few times a second. Without `mayPrefault` no page is taken ahead of its use.
+   * Plans the next prefault and purge steps. Called a few times a second. If `mayPrefault` is false, no pages are
+   * prefaulted.
    */
   tick(mayPrefault: boolean): void {
     const dataBytes = this.access.liveBytes();
     this.askForHugePages();
     this.ticksOfGrowth = dataBytes > this.lastDataBytes ? this.ticksOfGrowth + 1 : 0;
     this.lastDataBytes = dataBytes;
-    // A single huge value, and its record in the journal, say nothing about what comes next.
+    // Prefault only on sustained growth: a single huge value and its journal record do not predict further allocations.
     const goesOn = this.ticksOfGrowth > 1 || this.access.snapshotMemory.usedBytes() >= MIN_HUGE_BYTES;
     const maxGrowthBytes = mayPrefault && goesOn ? (this.settings.number('maxmemory') || Infinity) - dataBytes : 0;
     for (const keeper of this.keepers) keeper.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
@@ -66,8 +67,8 @@ export class FreePages {
   }
 
   /**
-   * Asks once, when there is enough data. Without `node:ffi` this does nothing: the C library has then asked for them
-   * at the start (src/main.ts).
+   * Requests huge pages for the pools, once, when there is enough data. Does nothing without `node:ffi`, in which case
+   * the C library has already requested them at startup (src/main.ts).
    */
   askForHugePages(): void {
     if (this.hasAskedForHugePages || this.access.liveBytes() < MIN_HUGE_BYTES) return;
@@ -78,12 +79,13 @@ export class FreePages {
   }
 
   /**
-   * Returns the pages of a server that has ended, also those with data. Otherwise they would stay until each thread
-   * that knows them has collected its garbage, which an idle one never does.
+   * Returns all pages of a stopped server to the OS, including those with data. Otherwise they would stay resident
+   * until every thread that references them has run a garbage collection, which an idle thread never does.
    */
   private returnAll(): void {
     const { access } = this;
-    // Only this state keeps attached threads from reading.
+    // Discard pages only in the shuttingDown state, which is the only thing that stops attached threads from reading
+    // them.
     if ((access.stateBits() & STATE.shuttingDown) === 0) return;
     for (const { u8 } of access.pools) for (const segment of u8) pageDiscarder()?.(segment);
   }

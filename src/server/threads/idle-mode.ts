@@ -1,8 +1,8 @@
 /**
- * A server that has had no command for a while enters idle mode: the periodic tasks of all its threads run once a
- * second (periodic-tasks.ts). The next command ends that at once, for all threads.
+ * A server that has received no command for a while enters idle mode, in which the periodic tasks of all threads run
+ * once a second (periodic-tasks.ts). The next command immediately ends idle mode for all threads.
  *
- * PROCESS.idle is 1 while some thread is in idle mode, and must be woken when a command comes.
+ * PROCESS.idle is 1 while some thread is in idle mode, and therefore must be woken when a command arrives.
  */
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
@@ -11,13 +11,13 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/shared-memory.ts';
 
 /**
- * Idle mode begins after this long without a command. INFO shows rates of the last 1.6 s, which need samples until they
- * are 0.
+ * Idle mode begins after this long without a command. INFO reports rates over the last 1.6 s, so sampling must continue
+ * until those rates have dropped to 0.
  */
 const QUIET_MS = 2000;
 /**
- * Collecting the garbage of the start takes half as much CPU as the start itself. A server that lives for seconds only
- * is spared that.
+ * The minimum uptime before startup garbage is collected. The collection takes half as much CPU time as startup itself,
+ * so a short-lived server skips it.
  */
 const TRIM_AFTER_MS = 20_000;
 
@@ -27,7 +27,7 @@ export class IdleMode {
   private readonly access: ShardAccess;
   private readonly thread: number;
   private readonly counters: ServerCounters;
-  /** The number of commands of all threads when it last changed, and the time at which that was seen. */
+  /** The last observed total of commands of all threads, and the uptime at which it was seen to change. */
   private commands = -1;
   private sinceMs = 0;
   private hasTrimmed = false;
@@ -40,8 +40,8 @@ export class IdleMode {
   }
 
   /**
-   * Called when the thread is about to sleep. Returns true if it may sleep for long. It then counts as awake meanwhile
-   * (rule "stuck workers").
+   * Called when the thread is about to sleep. Returns true if it enters idle mode and may sleep for long. Its heartbeat
+   * is then marked idle, so that it does not count as stuck (rule "stuck workers").
    */
   begins(uptimeMs: number): boolean {
     const { access, counters } = this;
@@ -53,9 +53,11 @@ export class IdleMode {
     if (uptimeMs - this.sinceMs < QUIET_MS) return false;
     Atomics.store(access.process, PROCESS.idle, 1);
     fenceAfterWrite();
-    // A command that came meanwhile may not have seen the flag (rule "register, then check again").
+    // Check the count again, because a concurrent command may not have seen the idle flag
+    // (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
-    // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.
+    // Collect garbage once: startup leaves a third of the heap as garbage, which V8 would keep until it needs the
+    // space.
     if (!this.hasTrimmed && uptimeMs >= TRIM_AFTER_MS) {
       this.hasTrimmed = true;
       this.host.trimMemory();

@@ -1,4 +1,4 @@
-/** Writes the log to a file, or to where the host wants it. */
+/** Writes log lines to a file, or to the host's output. */
 import { writeFileSync } from 'node:fs';
 import type { Host } from '../../env/host.ts';
 
@@ -9,7 +9,7 @@ export function logSink(path: string, host: Pick<Host, 'print'>): (line: string)
       if (path === '') host.print(line);
       else writeFileSync(path, line, { flag: 'a' });
     } catch {
-      // The server continues without a log.
+      // Ignore write errors: the server keeps running without a log.
     }
   };
 }

@@ -6,7 +6,10 @@ export type MessageHandlers<M extends { kind: string }> = {
   [K in M['kind']]: (message: Extract<M, { kind: K }>) => void | Promise<void>;
 };
 
-/** Calls the handler for the message's kind. If it returns a promise, the host watches that for failure. */
+/**
+ * Calls the handler for the message's kind. If the handler returns a promise, passes it to `host.watch`, which handles
+ * a rejection.
+ */
 export function handleMessage<M extends { kind: string }>(
   handlers: MessageHandlers<M>,
   message: M,
@@ -16,5 +19,5 @@ export function handleMessage<M extends { kind: string }>(
   if (work !== undefined) host.watch(work);
 }
 
-/** The handler of an answer for which the acceptor waits with `Supervisor.next`. */
+/** The no-op handler for a response that the acceptor awaits with `Supervisor.next`. */
 export function awaitedElsewhere(): void {}

@@ -1,15 +1,17 @@
 /**
- * Computes how many clients the system's limit of open files (ulimit -n) allows. Clients must leave files for the
- * server: for snapshots, and for each shard when the journal is rewritten.
+ * Computes how many clients the open file limit (ulimit -n) allows. Some descriptors are reserved for the server
+ * itself: for snapshots, and per shard for AOF rewrites.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** The number of refused connections that may be open beside the clients (src/server/main/refusals.ts). */
+/**
+ * The maximum number of rejected connections that may be open in addition to the clients (src/server/main/refusals.ts).
+ */
 export const MAX_REFUSED = 32;
-/** The number of files that are reserved for the server. */
+/** The number of file descriptors that are reserved for the server. */
 const RESERVED = 32 + MAX_REFUSED;
 const RESERVED_PER_SHARD = 2;
-/** The number of files that a thread's event loop and its io_uring need. */
+/** The number of file descriptors that a thread's event loop and its io_uring need. */
 const FILES_PER_WORKER = 7;
 const MAX_CLIENT_RECORDS = 1 << 20;
 
@@ -23,14 +25,14 @@ export function openFileLimit(): number {
   }
 }
 
-/** Returns the number of client records that a server needs, whatever `maxclients` is set to later. */
+/** Returns the number of client records to reserve, which is enough for any later value of `maxclients`. */
 export function clientCapacity(): number {
   return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
 }
 
 /**
- * Returns the maximum number of simultaneous connections. `clients` is their current number. `laterWorkers` may still
- * start.
+ * Returns the maximum number of simultaneous connections that the open file limit allows. `clients` is the current
+ * number of connections, and `laterWorkers` the number of workers that may still be started.
  */
 export function maxClients(clients: number, shards: number, laterWorkers: number): number {
   const limit = openFileLimit();

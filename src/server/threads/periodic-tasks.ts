@@ -1,10 +1,10 @@
 /**
- * Periodic tasks, Redis's cron. The lists are worker-tasks.ts and acceptor-tasks.ts; each thread runs its list with one
- * timer.
+ * Runs periodic tasks, the equivalent of Redis's serverCron. The task lists are in worker-tasks.ts and
+ * acceptor-tasks.ts; each thread runs its list with a single timer.
  */
 import type { Host, Timer } from '../../env/host.ts';
 
-/** The usual interval in idle mode (idle-mode.ts). */
+/** The default interval in idle mode (idle-mode.ts). */
 export const IDLE_INTERVAL_MS = 1000;
 
 export interface PeriodicTask {
@@ -13,7 +13,7 @@ export interface PeriodicTask {
   readonly everyMs: number;
   /** The interval in idle mode, if it is not IDLE_INTERVAL_MS. */
   readonly idleMs?: number;
-  /** Runs the task, which must not wait. `nowMs` is the monotonic time. */
+  /** Runs the task, which must not block. `nowMs` is the monotonic time. */
   run(nowMs: number): void;
 }
 
@@ -37,8 +37,8 @@ export function runPeriodically(
   const tick = (): void => {
     const nowMs = beforeTasks();
     const uptimeMs = now();
-    // Timers count whole milliseconds. A thread in idle mode wakes once for all tasks that are due at about the same
-    // time.
+    // Run tasks slightly early: by 1 ms because timers have millisecond resolution, and in idle mode by half an
+    // interval, so that one wake-up serves all tasks that are due at about the same time.
     const earlyMs = idle ? IDLE_INTERVAL_MS / 2 : 1;
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;

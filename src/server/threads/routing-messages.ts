@@ -8,18 +8,18 @@ export const ANY_WORKER = -1;
 /** A connection that has run commands since the last report, and can move. */
 export interface ConnectionLoad {
   readonly id: number;
-  /** Its part of `LoadReport.busy`. */
+  /** The connection's share of `LoadReport.busy`. */
   readonly load: number;
-  /** The shard of most of its commands, or -1 if there is none. */
+  /** The connection's home shard, which most of its commands access, or -1 if there is none. */
   readonly home: number;
 }
 
-/** What a worker has done since its last report. */
+/** A worker's load since its last report. */
 export interface LoadReport {
-  /** The shares of the time, from 0 to 1, in which the worker's event loop was not idle, and in which it had a core. */
+  /** Fractions of the elapsed time, from 0 to 1: the worker's event loop utilization, and its CPU time. */
   readonly busy: number;
   readonly cpu: number;
-  /** True if its commands have met busy latches, or were forwarded. */
+  /** True if a significant share of the worker's commands encountered busy latches or were forwarded. */
   readonly isContended: boolean;
   /** The number of connections that have run commands, and how many of them have clients on this machine. */
   readonly active: number;
@@ -32,20 +32,20 @@ export interface MoveRequest {
   readonly to: number;
 }
 
-/** A connection on its way to another worker. */
+/** A connection in transit to another worker. */
 export interface MovingClient {
   /** Node's handle of the TCP socket. It must be in the transfer list of the message. */
   readonly handle: object;
   readonly session: PackedSession;
-  /** Commands that were read and have not run. */
+  /** Input that was read but not yet executed. */
   readonly input: Uint8Array;
   readonly tls?: MovingTls;
 }
 
-/** The TLS of such a connection. The next worker must take it over, or it is never freed. */
+/** The TLS state of a connection in transit. The receiving worker must take ownership of it, or it leaks. */
 export interface MovingTls {
   readonly ssl: SslInTransit;
-  /** Bytes that were read and are not decrypted. They follow `input`. */
+  /** TLS records that were read but not yet decrypted. Their plaintext follows `MovingClient.input`. */
   readonly records: Uint8Array;
   /** See SslWriter.keyUpdateCredit. */
   readonly keyUpdateCredit: number;
@@ -56,11 +56,11 @@ export interface PackedSession {
   readonly userNumber: number;
   /** The number of Session.certifiedUser, or null. */
   readonly certifiedNumber: number | null;
-  /** See ClientTraffic. */
+  /** The connection's home shard. See ClientTraffic. */
   readonly home: number;
-  /** The plain fields of the Session. */
+  /** The primitive fields of the Session. */
   readonly fields: Readonly<Record<string, unknown>>;
-  /** The fields of each ClientState. */
+  /** The primitive fields of each ClientState. */
   readonly states: { readonly [Name in keyof ClientStates]?: object };
 }
 
@@ -71,6 +71,6 @@ export type RoutingToWorker =
 
 export type RoutingFromWorker =
   | { kind: 'load-report'; worker: number; report: LoadReport }
-  /** Background work could keep this many workers busy. */
+  /** Requests a total of `workers` workers, because background work could keep that many busy. */
   | { kind: 'workers-wanted'; workers: number }
   | { kind: 'client-leaves'; from: number; to: number; client: MovingClient };

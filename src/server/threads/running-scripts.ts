@@ -10,7 +10,8 @@ export class RunningScripts {
   }
 
   /**
-   * Returns the code of all function libraries and the texts of all definitions (latin1). Call it under all latches.
+   * Returns the code of all function libraries and the other global definitions in the script store, as latin1 strings.
+   * Call it under all latches.
    */
   libraryCodes(): string[] {
     return this.store.globalPayloads().map((code) => code.toString('latin1'));

@@ -1,9 +1,10 @@
-/** The number that the setting `shards` stands for. */
+/** Resolves the setting `shards` to a shard count. */
 import { availableParallelism } from 'node:os';
 
 /**
- * Each shard adds a journal write to a flush, and a latch to commands such as DBSIZE. A server that one worker can
- * serve pays that without a gain, and the number cannot be changed later (docs/internals/decisions.md).
+ * The maximum default shard count. Each shard adds a journal write to a flush, and a latch acquisition to commands such
+ * as DBSIZE. A server that needs only one worker pays that cost without benefit, and the count cannot be changed later
+ * (docs/internals/decisions.md).
  */
 const MAX_DEFAULT_SHARDS = 16;
 

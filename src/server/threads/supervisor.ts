@@ -1,5 +1,6 @@
 /**
- * Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor.
+ * Starts the workers, exchanges messages with them, and terminates the process when any thread dies. Used by the
+ * acceptor.
  */
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
@@ -13,23 +14,26 @@ type Of<K extends Kind> = Extract<FromWorker, { kind: K }>;
 export interface SupervisorDeps {
   /** Called for each message that `next` does not wait for. */
   onMessage: (message: FromWorker) => void;
-  /** Called if a thread has died unexpectedly. Must end the process. */
+  /** Called if a thread has died unexpectedly. Must terminate the process. */
   onDeath: (text: string) => void;
   sendSocket: (thread: WorkerLink, worker: number, message: SocketMessage) => void;
 }
 
-/** Scripts may nest 20,000 calls, as in Redis. Only what is used takes memory. */
+/** The stack size of a worker, which lets scripts nest 20,000 calls, as in Redis. Only the part in use takes memory. */
 const STACK_MB = 32;
 /**
- * V8 would let the space for young objects grow to 192 MB in each thread. Commands make few objects, and those die at
- * once.
+ * Limits V8's young generation, which would otherwise grow to 192 MB per thread. Commands allocate few objects, and
+ * those are short-lived.
  */
 const YOUNG_GENERATION_MB = 12;
 const WORKER_LIMITS = { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
 
-/** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
+/**
+ * The acceptor's handle to a worker, which is either a worker thread or runs on the acceptor's own thread
+ * (src/embedded/local-worker.ts).
+ */
 export interface WorkerLink {
-  /** True if the worker runs in the acceptor's thread, and takes messages as they are. */
+  /** True if the worker runs on the acceptor's thread, so that messages are passed by reference instead of cloned. */
   readonly isLocal?: true;
   postMessage(message: ThreadStart | ToWorker, transfer?: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: FromWorker) => void): unknown;
@@ -47,11 +51,11 @@ interface RunningWorker {
 interface Expected {
   worker: number;
   matches: (message: FromWorker) => boolean;
-  /** Gets the message, or null if the worker has retired. */
+  /** Receives the expected message, or null if the worker has retired. */
   resolve: (message: FromWorker | null) => void;
 }
 
-/** Starts a worker's thread. It loads its modules, and waits for its memory (`Supervisor.start`). */
+/** Spawns a worker thread, which loads its modules and then waits for the shared memory (`Supervisor.start`). */
 export function startWorkerThread(worker: number): Worker {
   return newThread('shard', {
     name: `skein-worker-${worker}`,
@@ -66,8 +70,8 @@ export function hasMemoryForWorkers(count: number): boolean {
 }
 
 /**
- * The journal thread and its lanes run little code, for which V8 would reserve 512 MB of address space each, and their
- * objects die young.
+ * The resource limits of the journal thread and the sync lanes. They run little code, for which V8 would otherwise
+ * reserve 512 MB of address space each, and their objects are short-lived.
  */
 export const JOURNAL_THREAD_LIMITS = { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 };
 
@@ -87,8 +91,8 @@ export class Supervisor {
   }
 
   /**
-   * Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the
-   * data then.
+   * Sends a worker its shared memory, and resolves when the worker is ready. Rejects if the thread fails before that,
+   * in which case it has not accessed the data.
    */
   start(link: WorkerLink, start: ThreadStart): Promise<void> {
     const { worker } = start;
@@ -106,7 +110,9 @@ export class Supervisor {
     });
   }
 
-  /** Asks a worker to end its thread. Returns true once the thread has ended, or false if it has work left. */
+  /**
+   * Asks a worker to exit. Resolves with true once the thread has exited, or with false if the worker still has work.
+   */
   async retire(worker: number): Promise<boolean> {
     const { link, exited } = this.workers.get(worker)!;
     link.postMessage({ kind: 'retire' });
@@ -115,12 +121,15 @@ export class Supervisor {
     return ends;
   }
 
-  /** Watches a journal thread, which may end with code 0 after `expectJournalEnd`. */
+  /** Watches a journal thread, which may exit with code 0 after `expectJournalEnd`. */
   watchJournal(worker: Worker, name: string): void {
     this.watch(worker, name, () => this.journalMayEnd);
   }
 
-  /** Reports the death of a thread at any time, even during a shutdown. */
+  /**
+   * Calls `onDeath` if the thread fails or exits, even during a shutdown. Only an exit with code 0 while `mayEnd`
+   * returns true is tolerated.
+   */
   watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
     worker.on('error', (error: unknown) => this.deps.onDeath(`${name} failed: ${stackOf(error)}`));
     worker.on('exit', (code) => {
@@ -133,8 +142,8 @@ export class Supervisor {
   }
 
   /**
-   * Sends a message to a worker. `handles` are the handles of the open connections in it. A worker that has retired
-   * gets nothing; an answer for a client that has gone may come that late.
+   * Sends a message to a worker. `handles` are the socket handles to transfer with it. A message to a retired worker is
+   * dropped, which can happen to the reply for a client that has disconnected.
    */
   send(worker: number, message: ToWorker, handles?: object[]): void {
     const link = this.workers.get(worker)?.link;
@@ -183,7 +192,8 @@ export class Supervisor {
     if (waiter === undefined) return this.deps.onMessage(message);
     this.expected.delete(waiter);
     waiter.resolve(message);
-    // Forget it at once, because the event `exit` may come before any promise continues.
+    // Unregister the retired worker synchronously, because its `exit` event may be emitted before any promise
+    // continuation runs.
     if (message.kind === 'retired' && message.ends) this.forget(worker);
   }
 

@@ -27,8 +27,8 @@ import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 
-// Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration
-// merging.
+// Each feature extends these interfaces by declaration merging, adding its shared memory and its message unions under
+// its own name.
 // biome-ignore-start lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureMemory {}
 export interface FeatureMessagesToWorker {}
@@ -78,7 +78,10 @@ export interface ThreadStart {
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
   rings: Rings;
-  /** True if sockets read into a static buffer. Otherwise they use `data` events; null if the start has no port. */
+  /**
+   * True if sockets read into a static buffer, false if they use `data` events, and null if the server started without
+   * a port.
+   */
   staticReader: boolean | null;
   /** True if the workers should use io_uring (the setting io-backend). */
   usesUring: boolean;
@@ -91,11 +94,11 @@ export interface ThreadStart {
 /** The memory of the rings between workers, as rings[from][to]. It is null from a worker to itself. */
 export type Rings = (SharedArrayBuffer | null)[][];
 
-/** How accepted sockets get to a worker, see net/passage/socket-passage.ts. */
+/** How accepted sockets are passed to a worker. See net/passage/socket-passage.ts. */
 export type SocketWay = 'transfer' | 'descriptor' | 'relay';
 export interface SocketSource {
   way: SocketWay;
-  /** The local address at which the worker gets them. `transfer` does not use it. */
+  /** The local address at which the worker receives sockets. Unused in `transfer` mode. */
   path: string;
 }
 
@@ -115,30 +118,33 @@ export type CoreToWorker =
   | { kind: 'listen-unix'; path: string; mode: number; group: string }
   | { kind: 'scan'; order: FileScanRequest }
   | ({ kind: 'replay' } & ReplayRequest)
-  /** Load a share of the shards from an RDB file. */
+  /** Load this worker's share of the shards from an RDB file. */
   | { kind: 'load-rdb'; path: string; keepsExpired: boolean; share: LoadShare; sumShare: SumShare; shards: ShardRange }
   /** Load all shards from an append-only file of a Redis server. */
   | ({ kind: 'load-records' } & RecordsRequest)
   /** The reply for a waiting session: RESP in latin1. With `isLast` the connection closes after it. */
   | { kind: 'answer'; session: number; reply: string; isLast?: boolean }
-  /** No operation changes data any more: send outstanding messages to other workers, then answer `quiet`. */
+  /** Writes have stopped: send outstanding messages to other workers, then respond with `quiet`. */
   | { kind: 'quiesce' }
   /** Close subscribers whose users may not use their channels any more, then answer `subscriptions-checked`. */
   | { kind: 'check-subscriptions' }
   | RoutingToWorker
   /** Open the rings to the workers that are about to start, then answer `rings-added`. */
   | { kind: 'add-rings'; rings: Rings }
-  /** Answer `ring-checked`, saying whether worker `to` has read all messages of this one. */
+  /** Respond with `ring-checked`, which reports whether worker `to` has read all ring messages from this worker. */
   | { kind: 'check-ring'; to: number }
-  /** End the thread if it has no work left, and answer `retired` in either case. */
+  /** Exit the thread if it has no work left. Respond with `retired` in either case. */
   | { kind: 'retire' }
   /**
-   * Close all connections, then answer `stopped`. It may come twice. With `now`, discard replies that wait for the
-   * disk.
+   * Close all connections, then respond with `stopped`. May be sent twice. If `now` is set, discard replies that wait
+   * for the disk.
    */
   | { kind: 'stop'; now: boolean };
 
-/** Messages that bring an accepted socket. Their other fields may travel as JSON (net/passage/socket-passage.ts). */
+/**
+ * The messages that carry an accepted socket. Their other fields may be serialized as JSON
+ * (net/passage/socket-passage.ts).
+ */
 export type SocketMessage = Extract<ToWorker, { socket: Socket }>;
 
 /** The messages from a worker to the acceptor. */
@@ -148,7 +154,7 @@ export type CoreFromWorker =
   | { kind: 'replayed'; shard: number; commands: number }
   | { kind: 'rdb-loaded'; loaded: RdbLoaded }
   | { kind: 'records-loaded'; loaded: RecordsLoaded }
-  /** The data is damaged: the process must end. */
+  /** The data files are corrupt, so the process must exit. */
   | { kind: 'load-failed'; message: string }
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
@@ -164,8 +170,9 @@ export type CoreFromWorker =
   | { kind: 'log'; level: LogLevel; text: string };
 
 /**
- * A worker's request for a claim (src/server/persistence/directory-claim.ts). The first word of `answer` becomes 1 plus
- * the length of the error text that follows it.
+ * A worker's request that the acceptor claim (lock) a file or directory (src/server/persistence/directory-claim.ts).
+ * The acceptor responds in `answer`: the first 32-bit word becomes 1 plus the length of the error message that follows
+ * it.
  */
 export interface ClaimRequest {
   kind: 'claim';
@@ -175,13 +182,16 @@ export interface ClaimRequest {
   answer: SharedArrayBuffer;
 }
 
-/** The acceptor as a worker sees it: the port of a thread, or the other end of src/embedded/local-worker.ts. */
+/** A worker's channel to the acceptor: the thread's message port, or the other end of src/embedded/local-worker.ts. */
 export interface AcceptorLink {
   postMessage(message: FromWorker, transfer?: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: ToWorker) => void): unknown;
 }
 
-/** Worker `part` is one of `of` that load (src/server/persistence/loading/load-shares.ts). */
+/**
+ * Identifies a worker's share of a parallel load: index `part` among `of` loading workers
+ * (src/server/persistence/loading/load-shares.ts).
+ */
 export interface LoadShare {
   part: number;
   of: number;
@@ -193,7 +203,7 @@ export interface ReplayRequest {
   files: { path: string; end: number }[];
 }
 
-/** A file with records of a Redis server, from byte `from` on. */
+/** An AOF of a Redis server, to be loaded from byte offset `from`. */
 export interface RecordsRequest {
   path: string;
   from: number;
@@ -201,7 +211,7 @@ export interface RecordsRequest {
   mayBeTorn: boolean;
   /** The setting aof-load-truncated. If true, an incomplete end is ignored. */
   loadTruncated: boolean;
-  /** True if a failing record stops the start (the setting propagation-error-behavior). */
+  /** True if a failing record aborts startup (the setting propagation-error-behavior). */
   failureStops: boolean;
   /** The major version of the Redis that wrote the RDB data before the records, or 0. */
   redisVersion: number;

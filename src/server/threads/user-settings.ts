@@ -1,4 +1,4 @@
-/** Users from settings and from the ACL file. */
+/** Loads and saves ACL users, from the settings or from the ACL file. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { userLines } from '../../config/settings-codec-security.ts';
@@ -14,7 +14,7 @@ const NO_ACL_FILE =
   'This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a ' +
   'CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.';
 
-/** Creates the users at the start, from the settings or the ACL file. Returns null, or an error text. */
+/** Creates the users at startup, from the settings or the ACL file. Returns null, or an error message. */
 export function loadUsers(settings: SettingsStore, users: Users): string | null {
   const historyError = users.protectHistories(settings.text('history-rule'));
   if (historyError !== null) return historyError.message;
@@ -42,7 +42,7 @@ export function loadAclFile(settings: SettingsStore, users: Users): string | nul
   return users.replaceAll(lines)?.message ?? null;
 }
 
-/** Returns the users of the ACL file, or an error text. It changes no user. */
+/** Parses the ACL file without changing any user. Returns its user definitions, or an error message. */
 export function readAclFile(settings: SettingsStore, users: Users): UserLine[] | string {
   if (settings.text('aclfile') === '') return NO_ACL_FILE;
   const path = resolve(settings.path('aclfile'));

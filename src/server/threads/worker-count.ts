@@ -1,31 +1,31 @@
-/** The numbers that the settings `workers`, `min-workers` and `max-workers` stand for. */
+/** Resolves the settings `workers`, `min-workers` and `max-workers` to worker counts. */
 import { availableParallelism } from 'node:os';
 import { enumWord, SETTINGS, type SettingName } from '../../config/settings-table.ts';
 
 /**
- * It respects a container's CPU limit. It is read once, because reading opens files, and the pool of workers asks ten
- * times a second.
+ * The number of usable cores, which respects a container's CPU limit. It is cached, because determining it opens files,
+ * and the worker pool needs it ten times a second.
  */
 const CORES = availableParallelism();
 
-/** Latches know 63 threads, and three of them are not workers. */
+/** Latches support at most 63 threads, three of which are not workers. */
 const WORKER_LIMIT = 60;
 const MIN_CAPACITY = 8;
 
 /**
- * Returns the number of workers that shared memory is sized for, from the settings `max-workers` and `workers` at the
- * start.
+ * Returns the number of workers that shared memory is sized for, given the startup values of `max-workers` (`setting`)
+ * and `workers`.
  */
 export function maxWorkers(setting: number, workers: number): number {
   return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, CORES), WORKER_LIMIT));
 }
 
-/** Returns the number that the setting `workers` stands for. 0 means one worker per core, up to `max`. */
+/** Resolves the setting `workers` to a count. 0 means one worker per core, up to `max`. */
 export function wantedWorkers(workers: number, max: number): number {
   return workers || Math.min(CORES, max);
 }
 
-/** The fewest and the most workers in service. In between, the load decides. */
+/** The minimum and maximum number of workers in service. Within this range, the load determines the number. */
 export interface WorkerRange {
   readonly min: number;
   readonly max: number;

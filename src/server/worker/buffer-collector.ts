@@ -1,31 +1,35 @@
 /**
  * Frees the buffers of large requests and replies. V8 frees a buffer only in a garbage collection, and a thread that
- * allocates little runs none. A collection stops the thread for some milliseconds, so there is one only for much
- * garbage, and only at two moments: when the thread has stopped allocating buffers, and when a huge request begins,
- * which takes far longer than that.
+ * allocates little never runs one. A collection pauses the thread for several milliseconds, so one is forced only for a
+ * large amount of garbage, and only in two situations: when the thread has stopped allocating buffers, and at the start
+ * of a huge request, which takes far longer than the collection.
  */
 import type { Host } from '../../env/host.ts';
 
 const MIN_GARBAGE_BYTES = 32 * 2 ** 20;
-/** A thread whose buffers change by less than this between two ticks has stopped allocating them. */
+/**
+ * If a thread's total buffer size changes by less than this between two ticks, the thread has stopped allocating
+ * buffers.
+ */
 const QUIET_BYTES = 2 ** 20;
 
 export interface BufferCollectorDeps {
   readonly host: Pick<Host, 'bufferBytes' | 'collectBuffers' | 'soon'>;
   /** Returns the bytes that connections are known to need. */
   clientBytes(): number;
-  /** Drops what still refers to the buffers of commands that have ended. */
+  /** Drops the remaining references to the buffers of completed commands. */
   dropReferences(): void;
 }
 
 /** Decides when one worker collects its garbage. */
 export class BufferCollector {
   private readonly deps: BufferCollectorDeps;
-  /** The least that the thread has had. It needs that much for itself. */
+  /** The smallest total buffer size observed, taken as the baseline that the thread itself needs. */
   private ownBytes: number;
   private lastBytes = 0;
   /**
-   * What looks like garbage may be in use, so the ticks between two collections double until it is gone or more comes.
+   * The number of ticks to skip after the next collection. Apparent garbage may be in use, so this backs off
+   * exponentially until the garbage is gone or more appears.
    */
   private pauseTicks = 1;
   private ticksLeft = 0;
@@ -55,8 +59,8 @@ export class BufferCollector {
   }
 
   /**
-   * Called when a buffer is allocated for a request. If it is huge, those of earlier requests are freed before it
-   * fills.
+   * Called when a buffer of `bytes` bytes is allocated for a request. If it is huge, frees the buffers of earlier
+   * requests before the new one is filled.
    */
   recordRequest(bytes: number): void {
     if (bytes >= MIN_GARBAGE_BYTES) this.deps.host.soon(() => this.makeRoom());

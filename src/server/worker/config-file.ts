@@ -1,4 +1,4 @@
-/** CONFIG REWRITE. The file is replaced as a whole, so a crash leaves the old one or the new one. */
+/** Implements CONFIG REWRITE. The file is replaced atomically, so a crash leaves either the old or the new version. */
 import { readFileSync } from 'node:fs';
 import { rewriteConfig } from '../../config/settings-rewrite.ts';
 import type { SettingValues } from '../../config/settings-store.ts';

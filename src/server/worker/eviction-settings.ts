@@ -1,14 +1,14 @@
-/** Copies the settings of eviction to a worker. */
+/** Applies the eviction settings to a worker. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
 import type { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 
-/** Up to this tenacity the timeout grows by 50 µs a step, then by 15 %. */
+/** Up to this maxmemory-eviction-tenacity, the timeout grows by 50 µs per step, and above it by 15 % per step. */
 const LINEAR_TENACITY = 10;
 
-/** Updates `memory` and `evictor`. `memory.container` must be set before. */
+/** Copies the eviction settings to `memory` and `evictor`. `memory.container` must already be set. */
 export function readEvictionSettings(settings: SettingsStore, memory: MemoryBudget, evictor: Evictor): void {
   memory.maxBytes = settings.number('maxmemory');
   memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '' || memory.container.limitBytes !== 0;

@@ -1,4 +1,7 @@
-/** Commands that the server gives itself. Sinks of records, WATCH and key events see them like all others. */
+/**
+ * Runs commands that the server issues itself. Record sinks, WATCH and keyspace events observe them like client
+ * commands.
+ */
 
 import { DONE } from '../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
@@ -10,16 +13,18 @@ import type { WorkerThread } from './worker-thread.ts';
 const reply = new ReplyWriter(256);
 
 /**
- * Tries once to run a data command, by its original name, without a client and without the gate. `stateBits` is the
- * state in which the caller has decided that it may run.
+ * Makes one attempt to run a data command without a client and without admission checks. The command is looked up by
+ * its original name, ignoring `rename-command`. `stateBits` is the server state in which the caller decided that the
+ * command may run.
  *
- * Returns the reply, which may be an error. Returns null, with nothing done, if a latch is busy or the state has
+ * Returns the reply, which may be an error. Returns null, without any effect, if a latch is busy or the state has
  * changed. After its last command the caller must call `dispatcher.publish`.
  */
 export function tryInternalCommand(worker: WorkerThread, args: Args, db: number, stateBits: number): Reply | null {
   const { executor, pushes } = worker;
   const command = executor.commands.lookupOwn(args)!;
-  // Neither the rights nor the NOLOOP of the client that was served last must apply.
+  // Reset the client context, so that neither the ACL permissions nor the NOLOOP option of the last served client
+  // apply.
   executor.ctx.session = null;
   pushes.reads.beginForwarded(-1, -1, false);
   args.located = 0;

@@ -1,8 +1,11 @@
-/** Notes events for LATENCY that are not commands, if they take longer than latency-monitor-threshold. */
+/** Records LATENCY events other than commands, if their duration reaches latency-monitor-threshold. */
 import type { LatencyEvent, LatencyEvents } from '../../engine/stats/latency-events.ts';
 import type { Clock } from '../../env/clock.ts';
 
-/** One thread's entry to the shared events. Durations are in ms; a run that throws is not noted. */
+/**
+ * One thread's interface to the shared latency events. Durations are in ms. `time` records nothing if its function
+ * throws.
+ */
 export class LatencyMonitor {
   /** The setting latency-monitor-threshold. 0 turns the monitor off. */
   thresholdMs = 0;

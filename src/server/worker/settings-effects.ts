@@ -1,4 +1,6 @@
-/** What CONFIG SET does beyond storing the new value. Settings that are simply read need nothing here. */
+/**
+ * The side effects of CONFIG SET beyond storing the new value. Settings that are only read on use need no entry here.
+ */
 
 import { servesTls } from '../../config/listeners.ts';
 import { opensSockets } from '../../config/settings-config.ts';
@@ -30,7 +32,7 @@ import { setDefaultPassword } from '../threads/user-settings.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
 import type { WorkerPart } from './worker-part.ts';
 
-/** A rewrite of the journal must end within 20 s. */
+/** `waitForDataSet` polls for up to 20 s (RETRIES × RETRY_MS) for an AOF rewrite to stop. */
 const RETRY_MS = 2;
 const RETRIES = 10_000;
 
@@ -42,7 +44,7 @@ export interface SettingsTargets {
   maxWorkers: number;
   journal: JournalControl;
   journalMemory: JournalMemory;
-  /** The shared state of saving, indexed by SAVE. */
+  /** The snapshot state in shared memory, indexed by the SAVE constants. */
   saves: Float64Array;
   /** Returns the number of open connections. */
   clients: () => number;
@@ -51,15 +53,18 @@ export interface SettingsTargets {
   tls: TlsStore;
   log: (text: string) => void;
   featureParts: readonly WorkerPart[];
-  /** Has the acceptor claim the directory `name` in `parent` for the journal. Returns null, or why it cannot. */
+  /**
+   * Asks the acceptor to claim (lock) the AOF directory `name` in `parent`. Returns null on success, or an error
+   * message.
+   */
   claimJournal: (parent: string, name: string) => string | null;
-  /** Has the acceptor listen as the settings say. */
+  /** Asks the acceptor to update its listening sockets to match the settings. */
   listen: () => void;
 }
 
 /**
- * The effect of each setting, called after the new value is stored. Each returns null, or why the change is not
- * possible.
+ * The side effect of each setting, called after the new value is stored. Each returns null on success, or an error
+ * message.
  */
 const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | null>> = {
   maxclients: checkClients,
@@ -87,7 +92,8 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
 /** Applies changed settings. Returns null, or the first error. */
 export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
   for (const name of names) {
-    // Such a name comes only after EXEC. Otherwise CONFIG SET asks the acceptor itself.
+    // Socket settings reach this function only from a CONFIG SET inside EXEC. Otherwise CONFIG SET sends the request to
+    // the acceptor itself.
     if (opensSockets(name)) targets.listen();
     const errorText = EFFECTS[name]?.(targets) ?? null;
     if (errorText !== null) return errorText;
@@ -108,7 +114,7 @@ function configureTls({ settings, tls, log }: SettingsTargets): string | null {
   return TLS_REFUSED;
 }
 
-/** Returns the number of workers that the setting `workers` allows, and that do not run. */
+/** Returns the number of workers that the setting `workers` allows but that are not running. */
 function laterWorkers({ settings, access, maxWorkers }: SettingsTargets): number {
   const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
   return wanted - access.owners.running().filter((worker) => worker < wanted).length;
@@ -121,7 +127,10 @@ function checkClients(targets: SettingsTargets): string | null {
   return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
 
-/** Only checks the new number of workers. The acceptor starts and ends the threads (src/server/main/worker-pool.ts). */
+/**
+ * Only validates the new number of workers. The acceptor starts and terminates the threads
+ * (src/server/main/worker-pool.ts).
+ */
 function checkWorkers(targets: SettingsTargets): string | null {
   const { settings, journal, clients, maxWorkers } = targets;
   const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
@@ -133,7 +142,7 @@ function checkWorkers(targets: SettingsTargets): string | null {
   return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }
 
-/** Changes when journals are synced, not which shards have one. */
+/** Applies the fsync policies to the shards whose journal is enabled. Does not enable or disable any journal. */
 function applyPolicies({ settings, journal }: SettingsTargets): string | null {
   const wanted = wantedPolicies(settings, journal.shards);
   for (let shard = 0; shard < journal.shards; shard++) {
@@ -171,8 +180,9 @@ function switchJournal(targets: SettingsTargets): string | null {
 }
 
 /**
- * Locks the data set. Returns null, or why that is not possible. Stops a rewrite of the journal, whose files would
- * belong to the old data set. Does not wait for a reload, which needs this thread.
+ * Locks the data set, blocking this thread. Returns null on success, or an error message. Aborts a running AOF rewrite,
+ * whose files would belong to the old data set. Fails immediately during a reload, because the reload needs this
+ * thread.
  */
 function waitForDataSet(process: Int32Array, saves: Float64Array): string | null {
   for (let i = 0; i < RETRIES; i++) {

@@ -1,4 +1,4 @@
-/** Lets asynchronous work of a worker use a shard in short steps. The event loop runs between them. */
+/** Lets a worker's asynchronous tasks access a shard in short steps, between which the event loop runs. */
 import { latchFor } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
@@ -8,19 +8,19 @@ import type { WorkerThread } from './worker-thread.ts';
 
 export const KEYS_PER_STEP = 64;
 const SLICE_MS = 1;
-/** Waiters also retry after this time, because not every wait ends with a wake-up. */
+/** Waiting steps also retry after this time, because not every condition that they wait for triggers a wake-up. */
 const RETRY_MS = 10;
 
 export interface Deletion {
   db: number;
   event: KeyEvent | null;
-  /** Returns bits of STATE. The deletion waits while one of them is set. */
+  /** Returns a mask of STATE bits. The deletion waits while any of them is set. */
   waitBits(): number;
 }
 
 /**
- * Its methods take the shard's latch themselves, and wait for it without blocking the thread. Steps must be
- * synchronous.
+ * Runs steps under a shard's latch. The methods acquire the latch themselves, and wait for it without blocking the
+ * thread. Steps must be synchronous.
  */
 export class ShardSteps {
   private readonly worker: WorkerThread;
@@ -49,7 +49,7 @@ export class ShardSteps {
     });
   }
 
-  /** Runs `step` under the latch. It must not change keys. */
+  /** Runs `step` under the shard's latch, and returns its result. `step` must not modify keys. */
   async read<T>(shard: number, step: (ks: Keyspace) => T): Promise<T> {
     const { host, access } = this.worker;
     if (host.clock.uptimeMs() >= this.sliceEndMs) {
@@ -66,8 +66,9 @@ export class ShardSteps {
   }
 
   /**
-   * Deletes the entries that `choose` returns under the latch, with records for journal and replicas. Waits while the
-   * journal is behind. The keys live on at another server, so their histories get no entry. Returns their number.
+   * Deletes the entries that `choose` returns under the latch, and emits DEL records for the journal and replicas.
+   * Waits while the journal is lagging. The keys continue to exist on another server, so no entry is added to their
+   * histories. Returns the number of deleted keys.
    */
   async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
     const { access, executor, dispatcher, durability } = this.worker;
@@ -93,7 +94,7 @@ export class ShardSteps {
     const { ctx } = executor;
     ctx.held[0] = ks.shard;
     ctx.heldCount = 1;
-    // No client has made the change, so NOLOOP hides it from none.
+    // No client made this change, so NOLOOP must not suppress the invalidation for any client.
     pushes.reads.client = -1;
     ctx.begin(args, reply, db, executor.enterShards(), true);
     ctx.writes = true;

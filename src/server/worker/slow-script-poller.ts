@@ -1,14 +1,15 @@
 /**
- * Scripts that run longer than busy-reply-threshold: clients of all workers get BUSY (rule "stuck workers").
+ * Handles scripts that run longer than busy-reply-threshold, during which the clients of all workers receive BUSY
+ * errors (rule "stuck workers").
  *
- * While this thread runs such a script, its event loop stands still. The script engine calls `poll` regularly, which
- * does the event loop's work:
+ * While this thread runs such a script, its event loop is blocked. The script engine regularly calls `poll`, which does
+ * the event loop's work:
  *
- *   script ──► every thousand instructions ──► ScriptHost.runsOn ──► poll ──► new connections, input of clients, SCRIPT KILL
+ *   script ──► every thousand instructions ──► ScriptHost.runsOn ──► poll ──► new connections, client input, SCRIPT KILL
  *
- * Invariant 1: commands that are served here take no latch and change no data. The others wait for the end of the
- *              script.
- * Invariant 2: input that was read and not served is the first that the event loop serves.
+ * Invariant 1: commands that are served here acquire no latch and change no data. All other commands wait until the
+ * script ends.
+ * Invariant 2: input that was read here but not served is the first input that the event loop serves afterwards.
  */
 import type { Scripts } from '../../engine/dispatch/atomic/scripts.ts';
 import { RUNS, type ScriptStore } from '../../engine/scripting/script-store.ts';
@@ -20,14 +21,14 @@ import type { Transport } from '../net/transport.ts';
 import type { ToWorker } from '../threads/thread-messages.ts';
 import type { WorkerClients } from './worker-clients.ts';
 
-/** A client waits no longer than this for BUSY. */
+/** The polling interval, and so the usual maximum time that a client waits for its BUSY error. */
 const POLL_EVERY_MS = 10;
-/** The script runs this many times as long as clients are served. */
+/** Between polls, the script runs for at least this many times the duration of the last poll. */
 const SHARE_OF_SCRIPT = 10;
 const BUFFER_BYTES = 64 * 1024;
 /**
- * The messages that do not wait for the script: connections, and those without which no other worker could start to
- * take SCRIPT KILL.
+ * The messages that are handled during a slow script: new connections, and the messages needed to start another worker
+ * that could receive SCRIPT KILL.
  */
 const URGENT: ReadonlySet<ToWorker['kind']> = new Set(['client', 'client-arrives', 'add-rings', 'check-ring']);
 
@@ -38,19 +39,21 @@ export interface SlowScriptPollerDeps {
   clients: WorkerClients;
   outbox: Pick<Outbox, 'sendInScript'>;
   transport: Pick<Transport, 'flush'>;
-  /** Returns the next message of the acceptor, without the event loop. */
+  /**
+   * Returns the next message from the acceptor synchronously, bypassing the event loop, or undefined if there is none.
+   */
   takeMessage: () => ToWorker | undefined;
   thread: number;
   log: (text: string) => void;
   onMessage: (message: ToWorker) => void;
 }
 
-/** One worker's object. The constructor sets itself as `whileRunning` of the scripts. */
+/** Serves a worker's clients during a slow script. The constructor installs `poll` as `scripts.whileRunning`. */
 export class SlowScriptPoller {
   /** The setting busy-reply-threshold. */
   busyAfterMs = Number.POSITIVE_INFINITY;
   private readonly deps: SlowScriptPollerDeps;
-  /** Bits of the process state, for slow scripts of this thread and of others. */
+  /** The STATE busy bits for a slow script on this thread, and for one on another thread. */
   private ownBits = 0;
   private otherBits = 0;
   private buffer: Buffer | null = null;
@@ -75,7 +78,7 @@ export class SlowScriptPoller {
     return this.ownBits !== 0;
   }
 
-  /** Looks for slow scripts of other threads. Called before each batch of a client. */
+  /** Checks for slow scripts on other threads. Called before each client batch. */
   beforeBatch(): void {
     if (this.otherBits !== 0 || this.deps.store.isAnySlow) this.checkOthers();
   }
@@ -119,7 +122,7 @@ export class SlowScriptPoller {
     log(`A slow script is still running after ${ms} milliseconds; ${verb} ends it. Script name is: ${name}.`);
   }
 
-  /** Handles the urgent messages of the acceptor. The others wait for the event loop. */
+  /** Handles the URGENT messages from the acceptor, and defers all other messages to the event loop. */
   private takeMessages(): void {
     const { host, takeMessage, onMessage } = this.deps;
     for (let message = takeMessage(); message !== undefined; message = takeMessage()) {
@@ -128,7 +131,7 @@ export class SlowScriptPoller {
     }
   }
 
-  /** Handles the messages that had to wait. Must be called before any later message is handled. */
+  /** Handles the deferred messages. Must be called before any later message is handled, to preserve their order. */
   readonly handleLater = (): void => {
     for (const message of this.later.splice(0)) this.deps.onMessage(message);
   };

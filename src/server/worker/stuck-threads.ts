@@ -1,9 +1,9 @@
 /**
- * Lets PING fail while another thread is stuck (rule "stuck workers"). A stuck Redis answers nobody, and Sentinel
- * replaces it. Here the other workers would go on answering PONG while clients wait for the stuck one or for its
- * latches.
+ * Makes PING fail while another thread is stuck (rule "stuck workers"). A stuck Redis server replies to no client, so
+ * Sentinel fails it over. Here the other workers would keep replying PONG while clients wait for the stuck thread or
+ * its latches.
  *
- * Each worker watches all others by itself, because a single watching thread could be the stuck one.
+ * Each worker monitors all other threads independently, because a single watchdog thread could itself be stuck.
  */
 import { StallWatch } from '../../../native-free-shm/sync/stall-watch.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -11,7 +11,8 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /**
- * A lower busy-reply-threshold is meant for scripts. On a busy machine a healthy thread may wait that long for a core.
+ * The minimum stall that counts as stuck. A lower busy-reply-threshold is meant for scripts: on a loaded machine, a
+ * healthy thread may wait that long for a core.
  */
 const SHORTEST_MS = 5000;
 
@@ -42,7 +43,10 @@ export class StuckThreads {
     this.watch.check(uptimeMs);
   }
 
-  /** Returns the error for PING, or null. Its code is not BUSY, because Sentinel answers that with SCRIPT KILL. */
+  /**
+   * Returns the error for PING if a thread is stuck, otherwise null. The error code is not BUSY, because Sentinel
+   * reacts to BUSY with SCRIPT KILL.
+   */
   error(): string | null {
     const thread = this.watch.stalledFor(this.limitMs);
     if (thread === 0) return null;

@@ -23,7 +23,7 @@ import type { ClientSocket, ReleasedSocket, Transport } from '../net/transport.t
 import type { MovingClient } from '../threads/routing-messages.ts';
 import type { WorkerPart } from './worker-part.ts';
 
-/** Tells a client with RESP3 to empty its cache. */
+/** The RESP3 push message that invalidates a client's entire cache. */
 const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
 
 export interface WorkerClientsDeps {
@@ -32,9 +32,9 @@ export interface WorkerClientsDeps {
   transport: Transport;
   handshakes: TlsHandshakes;
   sslServer: SslServer;
-  /** True if TCP connections can move to other workers, except for those of node:tls. */
+  /** True if TCP connections, except node:tls connections, can move to other workers. */
   canMove: boolean;
-  /** Called when a TCP connection of this worker has ended. */
+  /** Called when a TCP connection of this worker has closed. */
   finished: () => void;
   featureParts: readonly WorkerPart[];
 }
@@ -48,7 +48,10 @@ interface ClientOrigin {
   isUnixSocket: boolean;
 }
 
-/** Opens, moves and forgets them on that worker's thread. Connections are named by the id of their session. */
+/**
+ * Opens, moves and closes the connections of one worker, on that worker's thread. Connections are identified by session
+ * id.
+ */
 export class WorkerClients {
   private readonly connections = new Map<number, Connection>();
   private readonly deps: WorkerClientsDeps;
@@ -60,13 +63,13 @@ export class WorkerClients {
   }
 
   /**
-   * Takes over a new socket, and its `tls` if that is not of node:tls. `unixPath` is the path of a Unix socket, or ''
-   * for TCP. See Session for `nodePort`.
+   * Takes ownership of a new socket and starts serving it. `tls` is its OpenSSL state, or null for plaintext and
+   * node:tls sockets. `unixPath` is the path of a Unix socket, or '' for TCP. See Session for `nodePort`.
    */
   adopt(socket: Socket, unixPath: string, nodePort = -1, tls: EstablishedSsl | null = null): void {
     const { server, thread, finished } = this.deps;
     const isUnixSocket = unixPath !== '';
-    // The acceptor has checked TCP connections.
+    // Check maxclients only for Unix sockets, because the acceptor has already checked TCP connections.
     const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
     const session = isTooMany ? null : this.newSession(socket, unixPath);
     if (session === null) {
@@ -89,8 +92,8 @@ export class WorkerClients {
   }
 
   /**
-   * Opens a connection for the port of a feature, which keeps `socket` and runs commands for it. Returns null if there
-   * are too many clients.
+   * Opens a connection for a client of a feature's port. The feature keeps ownership of `socket`, and runs commands on
+   * the client's behalf. Returns null if there are too many clients.
    */
   open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
@@ -106,8 +109,8 @@ export class WorkerClients {
   }
 
   /**
-   * Opens a connection for the program around an embedded server. It has the rights of a client of the Unix socket, and
-   * an address of its own for CLIENT KILL. Returns null if there are too many clients.
+   * Opens a connection for the host program of an embedded server. It has the privileges of a Unix socket client, and a
+   * unique address for CLIENT KILL. Returns null if there are too many clients.
    */
   openInProcess(socket: LocalSocket): Connection | null {
     const { server, thread } = this.deps;
@@ -153,7 +156,7 @@ export class WorkerClients {
     return connection;
   }
 
-  /** Adopts a new TCP connection after its TLS handshake. */
+  /** Starts the TLS handshake on a new TCP connection, and adopts the connection when it succeeds. */
   beginTls(socket: Socket, nodePort: number): void {
     const { handshakes, sslServer, finished } = this.deps;
     handshakes.beginClient(socket, sslServer, {
@@ -163,7 +166,7 @@ export class WorkerClients {
     });
   }
 
-  /** Called when a connection has closed. */
+  /** Unregisters a closed connection, and releases its session state and client record. */
   forget(session: Session): void {
     const connection = this.connections.get(session.id);
     if (connection === undefined) return;
@@ -174,7 +177,8 @@ export class WorkerClients {
     session.closeView();
     for (const state of session.stateList) state.close();
     const subscriptions = server.pushes.leaving(session);
-    // After the first step no push is sent.
+    // Run the first unsubscription step now, after which the client receives no more pushes, and defer the remaining
+    // steps.
     if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
     this.records.close(session.record);
     if (!session.isUnixSocket && !connection.isLocal) finished();
@@ -189,7 +193,7 @@ export class WorkerClients {
     for (const connection of this.connections.values()) connection.moveTo(to);
   }
 
-  /** Forgets a connection that moves, and returns what its next worker needs. */
+  /** Unregisters a connection that is moving, and returns the state that its destination worker needs. */
   pack(session: Session, { handle, tls }: ReleasedSocket, input: Uint8Array): MovingClient {
     this.connections.delete(session.id);
     for (const state of session.stateList) state.close();
@@ -210,14 +214,14 @@ export class WorkerClients {
     if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
     if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));
     if (!this.records.isPinned(session.record)) return;
-    // The client became the target of CLIENT TRACKING REDIRECT on its way, so it may have missed invalidations.
+    // The client became the target of CLIENT TRACKING REDIRECT while in transit, so it may have missed invalidations.
     server.pushes.log.wantRedirects(this.records.workerOf(session.record));
     if (session.resp === 3) connection.stream(INVALIDATE_ALL, 0, INVALIDATE_ALL.length);
   }
 
   /**
-   * Moves connections to the worker that now serves their node (NodePorts). A node changes workers when its own worker
-   * ends or returns. `own` is this worker.
+   * Moves connections to the worker that now serves their node (NodePorts). A node is reassigned when its own worker
+   * retires or returns to service. `own` is this worker's number.
    */
   moveToNodes(own: number): void {
     const topology = this.deps.server.topology.read();
@@ -247,12 +251,15 @@ export class WorkerClients {
       if (session.watched.some(({ shard }) => isInside(shard))) this.records.newWatchTicket(session.record);
   }
 
-  /** Drops the pushes that wait behind a parked command, if they show a change in a lost shard. */
+  /**
+   * Drops the pushes that are deferred until after a parked command, if they reflect a change in a shard for which
+   * `isLost` returns true.
+   */
   dropPushesOf(isLost: (shard: number) => boolean): void {
     for (const { output } of this.connections.values()) output.pushes.dropIfOf(isLost);
   }
 
-  /** Closes subscribers to channels that their users may not use any more. */
+  /** Closes the connections that are subscribed to channels which their ACL user may no longer access. */
   closeUnentitled(): void {
     this.deps.server.users.sync();
     for (const connection of this.connections.values())
@@ -260,8 +267,8 @@ export class WorkerClients {
   }
 
   /**
-   * Closes a connection of any worker for maxmemory-clients. A connection of another worker is already marked, so that
-   * worker is only woken.
+   * Evicts a connection of any worker for maxmemory-clients. A connection of another worker is already marked as
+   * killed, so that worker only needs to be woken.
    */
   evict(record: number, id: number): void {
     const { thread, server } = this.deps;
@@ -275,12 +282,12 @@ export class WorkerClients {
     server.wakeWorker(this.records.workerOf(record));
   }
 
-  /** Closes all connections when their output has left. */
+  /** Closes each connection once its output has been sent. */
   endAll(): void {
     for (const connection of this.connections.values()) connection.endAfterOutput();
   }
 
-  /** Closes all sockets without a trace in the server, which has ended. */
+  /** Destroys all sockets without updating the server's state. Used after the server has stopped. */
   dropAll(): void {
     for (const connection of this.connections.values()) connection.drop();
     this.connections.clear();

@@ -1,4 +1,4 @@
-/** What commands of a worker's clients see of their thread and of the process. */
+/** Builds the ServerContext, through which commands access the state of their worker and of the process. */
 
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { AclLog } from '../../engine/acl/acl-log.ts';
@@ -34,8 +34,8 @@ function healthSource({ features, settings, deps, access, durability, control }:
 }
 
 /**
- * Returns the worker's ServerContext, as yet without placement and features. `waiting` has the parts that the caller
- * makes.
+ * Creates the worker's ServerContext, initially without placement and features. `waiting` contains the members that the
+ * caller has created.
  */
 export function workerContext(
   worker: WorkerThread,

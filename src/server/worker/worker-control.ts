@@ -1,6 +1,6 @@
 /**
- * What commands of a worker's clients do beyond their thread: requests to the acceptor, CONFIG, the log, and the end of
- * the process.
+ * The operations of client commands that reach beyond their worker thread: requests to the acceptor, CONFIG, logging,
+ * and process termination.
  */
 
 import { resolve } from 'node:path';
@@ -32,7 +32,7 @@ import { applySettings } from './settings-effects.ts';
 import { StuckThreads } from './stuck-threads.ts';
 import type { WorkerPart } from './worker-part.ts';
 
-/** Implements ServerControl for one worker, and is its way to send messages to the acceptor. */
+/** Implements ServerControl for one worker, and sends the worker's messages to the acceptor. */
 export class WorkerControl implements ServerControl {
   private readonly host: Host;
   private readonly start: ThreadStart;
@@ -85,18 +85,21 @@ export class WorkerControl implements ServerControl {
 
   /** Parks a session until the acceptor has answered a request of this kind, which the caller sends. */
   awaitAnswer(session: Session, kind: AcceptorRequest['kind']): void {
-    // A script cannot wait for the reply.
+    // Reject a call from a script, which cannot be parked to wait for the reply.
     if (session.isExecuting && session.multi === null) throw new Error(`${kind} needs the command flag noscript`);
     session.park();
   }
 
-  /** Called when the acceptor has answered a request. The session may be gone by then. */
+  /** Called when the acceptor has replied to a request. The session may have closed by then. */
   answered(session: number, reply: string): void {
     if (reply.startsWith('-')) this.onErrors.get(session)?.();
     this.onErrors.delete(session);
   }
 
-  /** Has the acceptor claim the file `name` in `parent`, and waits for that. Returns null, or why it cannot. */
+  /**
+   * Asks the acceptor to claim (lock) the file `name` in `parent`, and blocks until it responds. Returns null on
+   * success, or an error message.
+   */
   claim(purpose: Purpose, parent: string, name: string): string | null {
     return askForClaim((request) => this.send(request), purpose, parent, name);
   }
@@ -175,7 +178,10 @@ export class WorkerControl implements ServerControl {
     log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, host.clock.monotonicMs()));
   }
 
-  /** Ends the server with a crash report: no thread can be missing (rule "half a change ends the process"). */
+  /**
+   * Terminates the whole server with a crash report, because it cannot continue without one of its threads
+   * (rule "half a change ends the process").
+   */
   die(error: unknown): never {
     const text = shownText(this.settings, stackOf(error));
     this.report(text);

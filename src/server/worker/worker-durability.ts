@@ -1,4 +1,4 @@
-/** The journals as a worker sees them: errors of the disk, syncs, and waits for durable positions. */
+/** A worker's access to the journals: disk errors, syncs, and waits for durable positions. */
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -27,8 +27,8 @@ export class WorkerDurability implements Durability {
       memory,
       files: systemFiles,
       clock: systemClock,
-      // This thread is woken too: the group commit has used up its registration, and replies that it held earlier wait
-      // for the wake-up.
+      // Also wake this thread itself: the group commit has consumed its registration, and the replies that it held
+      // earlier still wait for that wake-up.
       ring: (waiter) => access.doorbells[waiter].ring(),
     });
     this.waits = this.groupCommit.waits;
@@ -46,18 +46,23 @@ export class WorkerDurability implements Durability {
     this.awaitGroupCommit(positions, 'always');
   }
 
-  /** Has this worker woken when writes that a lagging journal has stopped can try again. `nowMs` is monotonic. */
+  /**
+   * Registers this worker for a wake-up when writes that were stalled by a lagging journal can be retried. `nowMs` is
+   * the monotonic time.
+   */
   awaitCatchUp(nowMs: number): void {
     this.awaitGroupCommit([], this.journals.some((journal) => journal.syncLate(nowMs)) ? 'strict' : 'backlog');
   }
 
   private awaitGroupCommit(positions: readonly number[], cause: 'always' | 'strict' | 'backlog'): void {
-    // The keeper was woken when the journals were drained.
+    // With a durability provider, only register: the provider was already woken when the journals were drained.
     if (this.feedsKeeper) return this.control.register(this.thread);
-    // The group commit that wakes this thread ends the wait. Without a journal no group commit may ever run.
+    // Start timing the disk wait, which the group commit that wakes this thread ends. Skip that if journaling is off,
+    // because no group commit may ever run.
     if (this.journals[0].enabled) this.waits.begin(cause);
     for (let i = 0; i < positions.length; i += 2) this.control.requestSyncOf(positions[i]);
-    // A worker that syncs wakes the threads that registered before it finished. They can run the next sync themselves.
+    // A sync is requested below only for explicit positions or if no group commit is running. A running one wakes the
+    // threads that registered before it finished, and they can run the next sync themselves.
     this.control.register(this.thread);
     if (positions.length > 0 || !this.groupCommit.isRunning()) this.control.requestSync();
   }
@@ -67,8 +72,8 @@ export class WorkerDurability implements Durability {
   }
 
   /**
-   * Runs a group commit on this thread, however slow the disk is. It serves a caller that blocks this thread anyway.
-   * Returns false if the disk has failed.
+   * Runs a group commit on this thread, however slow the disk is, for a caller that blocks this thread anyway. Returns
+   * false if the disk has failed.
    */
   syncBlocking(): boolean {
     this.waits.begin('always');
@@ -87,12 +92,15 @@ export class WorkerDurability implements Durability {
     return (this.control.state & JOURNAL_STATE.syncFailed) !== 0;
   }
 
-  /** Returns the journals' state as bits of the process state. */
+  /** Returns STATE.diskBroken if a journal has failed, otherwise 0. */
   stateBits(): number {
     return this.control.state === 0 ? 0 : STATE.diskBroken;
   }
 
-  /** Writes what is published, for instance by maintenance. Skips journals whose locks are busy. */
+  /**
+   * Writes the published records of all journals to their files, such as records from maintenance. Skips journals that
+   * another thread has locked.
+   */
   drainAll(): void {
     for (const journal of this.journals) if (journal.enabled && journal.undrained()) journal.drain();
   }

@@ -1,17 +1,18 @@
-/** The last step of a worker that is out of service and has no connections. */
+/** Terminates a worker that is out of service and has no connections. */
 
 import { WANT } from '../../engine/pubsub/event-log.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Ends the thread, or answers that it has work left. */
+/** Handles the `retire` message: exits the thread if it is idle, and otherwise responds that it still has work. */
 export function endIfIdle(worker: WorkerThread): void {
   const { host, start, access, control, counters } = worker;
   worker.dispatcher.poll();
   if (!isIdle(worker)) return control.send({ kind: 'retired', ends: false });
   access.mustHoldNothing();
   worker.durability.drainAll();
-  // The next thread with this number takes over these words. Statistics stay, so the sums of INFO never fall.
+  // Reset the shared flags and gauges, which the next thread with this worker number inherits. Cumulative counters are
+  // kept, so INFO totals never decrease.
   worker.pushes.log.want(WANT.redirects, false);
   counters[COUNTER.scriptHeapBytes] = 0;
   counters[COUNTER.cachedLinks] = 0;
@@ -25,7 +26,7 @@ export function endIfIdle(worker: WorkerThread): void {
   host.exit(0, '');
 }
 
-/** Returns false while the thread has something that no other thread could continue. */
+/** Returns false while the thread has state or pending work that no other thread could take over. */
 function isIdle({
   start,
   access,

@@ -1,4 +1,4 @@
-/** A worker's part in loading the data: an executor, and scripts, that replay records. */
+/** Creates the components with which a worker loads data: an executor and a script runtime that replay records. */
 
 import { CommandContext } from '../../engine/api/command-context.ts';
 import { executorDeps } from '../../engine/dispatch/create-worker.ts';
@@ -11,7 +11,7 @@ import { UnknownTypes } from '../persistence/loading/unknown-types.ts';
 import { WorkerLoader } from '../persistence/loading/worker-replay.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Returns the loader. It makes its executors and scripts only when it needs them. */
+/** Creates the worker's loader, which creates its executors and script runtimes lazily. */
 export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps, 'host'>): WorkerLoader {
   const { access, control, scripting, settings, server } = worker;
   const { calls } = worker.dispatcher;
@@ -34,7 +34,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps,
  * Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay.
  */
 export function replayExecutor({ host, deps, access, scripting }: WorkerThread): Executor {
-  // INFO counts only commands of clients
+  // Use scratch counters, because INFO counts only client commands.
   const counters = new Float64Array(COUNTER_NAMES.length);
   const ctx = new CommandContext({ ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
   ctx.scripting = scripting;

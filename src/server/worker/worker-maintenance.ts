@@ -1,23 +1,24 @@
-/** Maintenance of a worker's own shards, and of those whose worker is stuck (rule "stuck workers"). */
+/** Runs maintenance on a worker's own shards, and on shards whose owner is stuck (rule "stuck workers"). */
 import { ActiveDefrag } from '../../engine/dispatch/memory/active-defrag.ts';
 import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Other workers maintain the shards of a worker whose event loop has not turned for this long. */
+/** If a worker's event loop has stalled for this long, other workers maintain its shards. */
 const STUCK_MS = 1000;
-/** A worker looks for fragmentation this often. */
+/** The interval at which a worker checks for fragmentation. */
 const DEFRAG_CHECK_MS = 100;
 
 export interface Maintenance {
   /**
-   * Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more.
+   * Runs one maintenance step, using the executor's cached clock reading. If work remains, continues in the next event
+   * loop iteration.
    */
   run(): void;
   /**
-   * Runs maintenance in a millisecond and then wakes the worker, for commands that wait until the time of a shard is
-   * lowered.
+   * Schedules maintenance in one millisecond, and wakes the worker afterwards. Used for commands that wait for
+   * maintenance to set a shard's time back to the clock.
    */
   hurry(): void;
   /** Returns the interval in idle mode, chosen so that keys expire as punctually as under load. */
@@ -25,8 +26,8 @@ export interface Maintenance {
 }
 
 /**
- * Returns the maintenance, which the caller schedules. `run` repeats itself while work is left, and `hurry` runs it
- * after a millisecond.
+ * Creates a worker's shard maintenance, which the caller schedules. `run` reschedules itself while work remains, and
+ * `runSoon` runs it after one millisecond.
  */
 export function shardMaintenance(worker: WorkerThread): Maintenance {
   const { host, access, start, executor, args, reply, latency, dispatcher, durability } = worker;

@@ -1,4 +1,4 @@
-/** What a worker does for the acceptor: a handler for each message of `CoreToWorker`. */
+/** A worker's handlers for the messages from the acceptor (`CoreToWorker`). */
 
 import type { Server, Socket } from 'node:net';
 import type { PortKind } from '../../config/listeners.ts';
@@ -19,11 +19,13 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
   /** True once the shutdown no longer waits for pending output, such as replies that are not durable yet. */
   let hurried = false;
 
-  /** Completes a stop: waits until all pending output is sent, then closes the connections and tells the acceptor. */
+  /**
+   * Completes a stop: waits until all pending output is sent, then closes the connections and notifies the acceptor.
+   */
   const finish = (): void => {
     // An element that another worker popped for a blocked client of this worker must still reach that client.
     const hasMessages = dispatcher.poll();
-    // Output that waits for a broken disk would wait forever.
+    // Do not wait for output if the disk has failed, because it would never become durable.
     const owesOutput = clients.owesOutput && !durability.diskBroken();
     if ((hasMessages || owesOutput) && !hurried) {
       host.soon(finish);
@@ -88,7 +90,8 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
       control.send({ kind: 'rings-added' });
     },
     'check-ring': ({ to }) => {
-      // A script that is still running may have a reply for that worker.
+      // During a slow script, report the ring as not empty, because the script may still produce a reply for that
+      // worker.
       const isEmpty = !worker.slowScripts.isPolling && dispatcher.transport.isDelivered(to);
       control.send({ kind: 'ring-checked', isEmpty });
     },

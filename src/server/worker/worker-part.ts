@@ -1,4 +1,4 @@
-/** What a feature adds to a worker. */
+/** A feature's component on a worker. */
 
 import type { Socket } from 'node:net';
 import type { PortKind } from '../../config/listeners.ts';
@@ -17,23 +17,23 @@ export interface WorkerPart {
   readonly messages?: Partial<MessageHandlers<ToWorker>>;
   readonly tasks?: readonly PeriodicTask[];
   /**
-   * What CONFIG SET does after it has stored a new value, on the client's worker only. Each returns null, or why it is
-   * not possible.
+   * The side effects of CONFIG SET, called after the new value is stored, and only on the calling client's worker. Each
+   * returns null on success, or an error message.
    */
   readonly onSetting?: { readonly [Name in SettingName]?: () => string | null };
   /** The values that CONFIG REWRITE writes in place of the current ones. */
   readonly rewrittenSettings?: Partial<SettingValues>;
-  /** The settings that CONFIG REWRITE gives a line even if they have their default value. */
+  /** The settings that CONFIG REWRITE writes even if they have their default value. */
   readonly alwaysRewritten?: readonly SettingName[];
-  /** Takes over the new, paused sockets of these kinds of ports. */
+  /** Per port kind, the function that takes ownership of new, paused sockets. */
   readonly ports?: { readonly [Kind in PortKind]?: (socket: Socket) => void };
-  /** The maximum time for which a stop waits for held output. */
+  /** The maximum time for which a shutdown waits for held output. */
   readonly stopTimeoutMs?: number;
   /** Called when another thread has woken the worker. */
   onWake?(): void;
   /** Called when CLIENT KILL has marked a client of this worker. */
   onKill?(): void;
-  /** Gives a connection that has come from another worker its ClientState again. */
+  /** Restores the feature's ClientState on a connection that has moved from another worker. */
   restoreClient?(session: Session, states: PackedSession['states']): void;
   /** Returns false while the feature has work that no other worker could continue. */
   isIdle?(): boolean;
@@ -41,11 +41,11 @@ export interface WorkerPart {
   stop?(): void;
 }
 
-/** What a worker needs of a feature. */
+/** The members of a feature that a worker thread uses. */
 export interface WorkerFeature extends FeatureDeclarations {
   /**
-   * Creates the feature's part of a worker, loading its code with `import()`. Called if the feature is on, before the
-   * worker is ready.
+   * Creates the feature's worker component, loading its code with `import()`. Called only if the feature is enabled,
+   * before the worker is ready.
    */
   worker?(worker: WorkerThread): Promise<WorkerPart>;
 }

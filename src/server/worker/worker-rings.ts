@@ -5,10 +5,16 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { Rings } from '../threads/thread-messages.ts';
 
-/** Rings fragment messages; this is the longest value and its frame. */
+/**
+ * The maximum message size, which fits the longest value plus its framing. Rings fragment messages that exceed their
+ * capacity.
+ */
 const MAX_MESSAGE_BYTES = 1 << 30;
 
-/** `to` and `from` are indexed by the other worker's number, and have null where there is no ring. */
+/**
+ * A worker's ring writers (`to`) and readers (`from`), indexed by the other worker's number, with null where there is
+ * no ring.
+ */
 export class RingEnds implements WorkerRings {
   readonly worker: number;
   readonly to: (RingWriter | null)[] = [];

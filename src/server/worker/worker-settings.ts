@@ -1,7 +1,7 @@
 /**
- * Applies the settings to the components that only a worker has: connections, eviction, statistics and so on. Runs at
- * the start and after each change of a setting. Values that command handlers read belong in CommandSettings instead,
- * because other threads run handlers too.
+ * Applies the settings to the components that exist only on workers: connections, eviction, statistics and so on. Runs
+ * at startup and after each change of a setting. Values that command handlers read belong in CommandSettings instead,
+ * because other threads also run handlers.
  */
 
 import { enumWord } from '../../config/settings-table.ts';
@@ -16,7 +16,7 @@ function mayHoldReplies({ settings }: WorkerThread): boolean {
   return settings.number('appendonly') !== 0 && names.some((name) => settings.text(name).split(' ').includes('always'));
 }
 
-/** Must run on the worker's own thread. It copies what `worker.settings` has now. */
+/** Copies the current values of `worker.settings` to the worker's components. Must run on the worker's own thread. */
 export function copySettings(worker: WorkerThread): void {
   const { settings, executor, dispatcher, latency, limits, pushes, slowScripts } = worker;
   readConnectionLimits(settings, limits);
@@ -34,7 +34,7 @@ export function copySettings(worker: WorkerThread): void {
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   for (const journal of worker.durability.journals) journal.isStrict = settings.flag('aof-strict-everysec');
-  // A threshold of 0 means never.
+  // A threshold of 0 disables BUSY replies.
   slowScripts.busyAfterMs = settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
   const { eventBits } = executor.ctx.settings;
   pushes.changes.eventBits = eventBits;

@@ -8,7 +8,7 @@ import { wantedWorkers } from '../threads/worker-count.ts';
 import { defragTask } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Returns a new list of the tasks. It does not schedule them. */
+/** Creates the list of a worker's periodic tasks. The caller schedules them. */
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
   const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting } = worker;
   const { maintenance } = worker;
@@ -41,7 +41,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
       run: () => {
         const { memory } = worker.executor;
-        // A container can get its limit while the server runs.
+        // A container's memory limit can be set while the server is running.
         if (memory.container.limitBytes !== 0) memory.isLimited = true;
         evictor.ensureCapacity();
       },
@@ -52,7 +52,8 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       everyMs: 1000,
       run: () => {
         scripting.freeMemory();
-        // the other workers load a library when they need it, but free a deleted one here
+        // Worker 0 loads libraries eagerly. The other workers load them on demand, and sync here only to free deleted
+        // ones.
         if (worker.start.worker === 0 || scripting.libraries.heapBytes > 0) scripting.libraries.sync();
         counters[COUNTER.scriptHeapBytes] = scripting.heapBytes();
       },

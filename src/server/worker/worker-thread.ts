@@ -1,4 +1,4 @@
-/** A worker: its parts, and what its event loop does for them. */
+/** A worker thread: its components and its event loop callbacks. */
 
 import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
@@ -66,7 +66,10 @@ import { workerTasks } from './worker-tasks.ts';
 const LONGEST_TIMER_MS = 2 ** 30;
 const BRIEF_TIMER_MS = 100;
 
-/** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
+/**
+ * Creates and connects all components of one worker thread, and drives them when the thread is woken or receives a
+ * message.
+ */
 export class WorkerThread implements ConnectionThread, TurnListener {
   readonly host: Host;
   readonly transport: Transport;
@@ -113,7 +116,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   readonly shardSteps = new ShardSteps(this);
   readonly engine: Engine;
   readonly features: readonly WorkerFeature[];
-  /** The parts of the features that are on. They are all there before the worker is ready. */
+  /** The worker components of the enabled features. All are created before the worker is ready. */
   readonly featureParts: WorkerPart[] = [];
   private readonly handlers: Partial<MessageHandlers<ToWorker>>;
   private deliversSoon = false;
@@ -277,7 +280,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   private readonly onMessage = (message: ToWorker): void =>
     handleMessage(this.handlers as MessageHandlers<ToWorker>, message, this.host);
 
-  /** Starts the features, then begins to serve and tells the acceptor. */
+  /** Initializes the features, starts serving, and sends `ready` to the acceptor. */
   async run(port: AcceptorLink): Promise<void> {
     const { host, access, start } = this;
     for (const feature of this.features) {
@@ -306,7 +309,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.control.send({ kind: 'ready' });
   }
 
-  /** Tells the acceptor that a connection which it has given to this worker has ended. */
+  /**
+   * Increments this worker's shared count of closed connections, from which the acceptor derives the number of open
+   * ones.
+   */
   countFinished(): void {
     Atomics.add(this.access.process, PROCESS.finished + this.start.thread, 1);
   }
@@ -332,8 +338,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   }
 
   /**
-   * Makes the commands of all workers report the keys that they change. This is never switched off, which would need
-   * all latches.
+   * Makes the commands of all workers report the keys that they change, for keyspace notifications. This is never
+   * disabled again, because that would require all latches.
    */
   markAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
@@ -388,7 +394,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.control.logAt('warning', before + line + after);
   }
 
-  /** Returns the error that replaces the reply to a write which is not on disk, and counts it. */
+  /** Returns the error reply for a write that could not be written to disk, and counts it in the error statistics. */
   private unsaved(): Buffer {
     const line = Buffer.from(`-${unsavedError(this.durability.control.diskErrorText())}\r\n`, 'latin1');
     this.server.errorStats.count(line, 1, line.length);
@@ -413,8 +419,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   };
 
   /**
-   * Called when another thread has woken this one: a latch is free, a position is durable, or a ring, the event log or
-   * a kill word has news. Returns true if there is more to do.
+   * Called when another thread has rung this worker's doorbell: a latch was released, a journal position became
+   * durable, a ring or the event log has new entries, or a client was marked as killed. Returns true if work remains.
    */
   onWake(): boolean {
     this.transport.yieldToLoop();
@@ -429,13 +435,16 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.shardSteps.continue();
     const more = this.dispatcher.poll();
     const undelivered = this.pushes.deliver();
-    // A redirected invalidation is a new record in the event log.
+    // Wake the listeners again, because delivery may have appended redirected invalidations to the event log.
     this.pushes.log.wakeListeners();
     return more || undelivered;
   }
 }
 
-/** Returns a host whose `soon` is not held up by a transport that waits for input. */
+/**
+ * Returns a host whose `soon` also makes the transport yield, so that the callback is not delayed while the transport
+ * waits for input.
+ */
 function yieldingTo(host: Host, transport: Transport): Host {
   const soon = (run: () => void): void => {
     transport.yieldToLoop();
@@ -444,9 +453,13 @@ function yieldingTo(host: Host, transport: Transport): Host {
   return transport.name === 'node' ? host : { ...host, soon };
 }
 
-/** Returns a function that sets the time of the next run, in monotonic ms. `run` may be called too early. */
+/**
+ * Creates a resettable timer. The returned function schedules `run` for the monotonic time `atMs`, replacing any
+ * earlier schedule. `run` may be called too early, because the delay is capped.
+ */
 function timerAt(host: Host, run: () => void): (atMs: number) => void {
-  // The timer stays when its client has been served, and must then not hold up the end of the process.
+  // Cap the delay if the host lets the process exit: the timer stays armed after its client has been served, and must
+  // not keep the process alive for long.
   const maxMs = host.letsProcessEnd === true ? BRIEF_TIMER_MS : LONGEST_TIMER_MS;
   let timer: Timer | undefined;
   return (atMs) => {

@@ -1,7 +1,7 @@
 /**
- * A local connection that carries sockets to another thread. Node.js has this for processes (`subprocess.send`) and no
- * public way between threads, so this uses the same handles. Only versions that cannot transfer sockets need it; their
- * handles do not change any more.
+ * An IPC channel that passes socket descriptors to another thread. Node.js supports this between processes
+ * (`subprocess.send`) but has no public API for threads, so this module uses the same native pipe handles. Only Node.js
+ * versions that cannot transfer sockets need it, and their handles no longer change.
  */
 import type net from 'node:net';
 import { missingPart } from './fallbacks.ts';
@@ -12,24 +12,30 @@ interface PipeHandle {
   readonly fd: number;
   open(fd: number): number;
   writeUtf8String(request: object, text: string, sent?: object): number;
-  /** The handle that came with the last read. */
+  /** The socket handle that was received with the last read. */
   pendingHandle?: object | null;
 }
 
 const CARRIES_HANDLES = 2;
 
-/** Handles whose descriptors belong to lines now. They must not be collected: that would close them. */
+/**
+ * The original sockets whose descriptors now belong to channels. They are kept referenced, because garbage collection
+ * would close the descriptors.
+ */
 const replaced: net.Socket[] = [];
 
 export interface DescriptorLine {
   readonly socket: net.Socket;
-  /** Sends a text with a socket, which stays open here. */
+  /** Sends a string together with a socket's descriptor. The socket stays open in this thread. */
   send(text: string, socket: net.Socket): void;
-  /** Returns the handle that came with the last text, and forgets it. */
+  /** Returns and clears the handle that was received with the last message, or returns null if there is none. */
   takeHandle(): object | null;
 }
 
-/** Turns a connected, unread Unix socket into a line. Throws if the runtime or the system cannot. */
+/**
+ * Converts a connected, unread Unix socket into a descriptor-passing channel. Throws if the runtime or the OS does not
+ * support that.
+ */
 export function descriptorLine(local: net.Socket): DescriptorLine {
   const plain = handleOf<PipeHandle>(local);
   if (plain?.fd === undefined || plain.open === undefined || plain.writeUtf8String === undefined)
@@ -44,7 +50,8 @@ export function descriptorLine(local: net.Socket): DescriptorLine {
   return {
     socket,
     send(text, sent) {
-      // The stream creates the write request, because the request's class is not public.
+      // Let the stream create the write request, whose class is not public, and intercept the native write to attach
+      // the handle.
       handle.writeUtf8String = (request, bytes) => write.call(handle, request, bytes, handleOf(sent) ?? undefined);
       socket.write(text);
     },

@@ -1,4 +1,4 @@
-/** The native handle behind a socket: it has the descriptor, and can be given to a new socket. */
+/** Access to a socket's native handle, which contains the file descriptor and can be attached to a new socket. */
 import net from 'node:net';
 import { fallbacksInUse, missingPart } from './fallbacks.ts';
 
@@ -11,14 +11,16 @@ export function handleOf<Handle>(socket: net.Socket): Partial<Handle> | null {
   return (socket as HandleOwner)._handle ?? null;
 }
 
-/** Returns the file descriptor of a socket, or -1 if it is closed or the runtime does not tell. */
+/** Returns the file descriptor of a socket, or -1 if the socket is closed or the runtime does not expose it. */
 export function socketFd(socket: net.Socket): number {
   const fd = handleOf<{ fd: number }>(socket)?.fd ?? -1;
   if (fd < 0 && !socket.destroyed) fallbacksInUse.add('no-descriptors');
   return fd;
 }
 
-/** Takes the handle out of a socket, which is of no use afterwards. Throws if it has none. */
+/**
+ * Detaches and returns a socket's native handle, and destroys the socket object. Throws if the socket has no handle.
+ */
 export function takeHandle(socket: net.Socket): object {
   const handle = handleOf(socket);
   if (handle === null)
@@ -42,7 +44,10 @@ export function socketOf(handle: object, options: net.SocketConstructorOpts & { 
   return new net.Socket({ handle, ...options } as net.SocketConstructorOpts);
 }
 
-/** Works like `takeHandle`. A socket of that handle reports these addresses in place of its own. */
+/**
+ * Like `takeHandle`, but patches the handle so that a socket created from it reports `remote` and `own` as its
+ * addresses.
+ */
 export function withAddresses(socket: net.Socket, remote: SocketAddress, own: SocketAddress): object {
   const reporting = (address: SocketAddress) => (out: object) => {
     Object.assign(out, address);
@@ -56,9 +61,12 @@ export interface SocketAddress {
   port: number | undefined;
 }
 
-/** Calls `run` before the socket closes its descriptor. The event `close` comes only after that. */
+/**
+ * Calls `run` before the socket closes its descriptor. The `close` event would be too late, because it is emitted
+ * afterwards.
+ */
 export function beforeDestroy(socket: net.Socket, run: () => void): void {
-  // Every stream has this method: the documentation names it for subclasses.
+  // `_destroy` is safe to rely on: it is documented for subclasses of streams.
   const destroy = socket._destroy;
   socket._destroy = (error, done) => {
     run();

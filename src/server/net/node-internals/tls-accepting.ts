@@ -1,4 +1,7 @@
-/** TLS on a socket that is accepted already. Only `tls.Server` has a public way to its errors and its verdict. */
+/**
+ * Server-side TLS on an already accepted socket. Node.js exposes TLS errors and the certificate verification result
+ * publicly only through `tls.Server`.
+ */
 import type { Socket } from 'node:net';
 import type { TLSSocket, TLSSocketOptions } from 'node:tls';
 import type { ServerContext } from '../tls/server-context.ts';
@@ -6,7 +9,7 @@ import { tlsLibrary } from '../tls/tls-library.ts';
 import { missingPart } from './fallbacks.ts';
 import { notifyOnDestroy } from './tls-closing.ts';
 
-/** Begins the server's side of TLS. The caller must listen for `error`, and ask `certificateError` after `secure`. */
+/** Starts the server side of TLS. The caller must listen for `error`, and call `certificateError` after `secure`. */
 export function acceptTls(raw: Socket, context: ServerContext, options: TLSSocketOptions): TLSSocket {
   const socket = new (tlsLibrary().TLSSocket)(raw, {
     ...options,
@@ -28,8 +31,8 @@ export function acceptCheckedTls(raw: Socket, context: ServerContext, requestCer
 }
 
 /**
- * Returns what is wrong with the client's certificate, or null. Node.js finishes the handshake in any case. A
- * certificate that cannot be checked counts as wrong.
+ * Returns the verification error of the client's certificate, or null if it is valid. Node.js completes the handshake
+ * in either case. If the runtime cannot verify certificates, returns an error.
  */
 export function certificateError(socket: TLSSocket): Error | null {
   const { ssl } = socket as { ssl?: { verifyError?(): Error | null } | null };

@@ -1,4 +1,7 @@
-/** Node.js sends close_notify only in `end`, which waits for a peer that may never read. */
+/**
+ * Sends close_notify when a TLS socket is destroyed. Node.js itself sends it only in `end`, which waits for a peer that
+ * may never read.
+ */
 import type { TLSSocket } from 'node:tls';
 import { beforeDestroy } from './handles.ts';
 

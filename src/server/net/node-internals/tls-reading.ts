@@ -1,7 +1,7 @@
 /**
- * Lets a TLS socket decrypt into the worker's read buffer. Node.js has this only for sockets that it connects itself
- * (`onread`), so the fields are set in which it keeps buffer and function. Where a version has no such fields, plain
- * `data` events are used.
+ * Makes a TLS socket decrypt directly into the worker's read buffer. Node.js supports this (`onread`) only for outgoing
+ * sockets, so this module sets the private fields that store the buffer and the callback. On versions without those
+ * fields, `data` events are used.
  */
 import { readSync } from 'node:fs';
 import net from 'node:net';
@@ -15,7 +15,10 @@ interface TlsHandle {
   receive(bytes: Uint8Array): void;
 }
 
-/** The keys of a socket's read buffer and of its callback. They are looked up for the first TLS connection. */
+/**
+ * The private symbols under which a socket stores its read buffer and its read callback. They are looked up on the
+ * first TLS connection.
+ */
 let keys: (symbol | undefined)[] | null = null;
 
 function readingKeys(): (symbol | undefined)[] {
@@ -24,7 +27,7 @@ function readingKeys(): (symbol | undefined)[] {
   ));
 }
 
-/** What `decryptNow` has read so far. */
+/** The destination buffer and fill level of the running `decryptNow` call, or null outside of one. */
 let taken: { buf: Buffer; end: number } | null = null;
 /** The maximum size of a TLS record. */
 const RECORD_BYTES = 16 * 1024;
@@ -58,8 +61,8 @@ export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes:
 }
 
 /**
- * Reads and decrypts the bytes that have arrived, without the event loop. Returns the number of bytes in `buf`. The
- * read buffer stays as it is: the command that is running has its arguments there.
+ * Reads and decrypts available bytes synchronously, bypassing the event loop. Returns the number of bytes stored in
+ * `buf`. The worker's read buffer is not modified, because it contains the arguments of the running command.
  */
 export function decryptNow(socket: net.Socket, buf: Buffer): number {
   const handle = handleOf(socket) as TlsHandle | null;

@@ -1,4 +1,7 @@
-/** Node.js has no public call that binds a Unix socket without listening, and a worker cannot change the umask. */
+/**
+ * Binds a Unix socket and listens in separate steps, so that permissions can be set in between. Node.js has no public
+ * API for that, and a worker thread cannot change the umask.
+ */
 import net from 'node:net';
 import { errnoText } from '../../../env/files.ts';
 import { missingPart } from './fallbacks.ts';
@@ -8,7 +11,8 @@ interface SocketHandle {
 }
 
 /**
- * Node's cluster module binds and listens with these members. The first returns a negative error number if it fails.
+ * The internals with which Node's cluster module binds and listens. `_createServerHandle` returns a negative errno on
+ * failure.
  */
 interface NetInternals {
   _createServerHandle?(path: string, port: -1, addressType: -1): SocketHandle | number;
@@ -18,7 +22,10 @@ interface ServerInternals {
   _listen2?(path: string, port: -1, addressType: -1): void;
 }
 
-/** Binds to `path`, calls `prepare`, and only then listens. Throws if the runtime cannot, or if a step fails. */
+/**
+ * Binds to `path`, calls `prepare`, and only then listens. Throws if the runtime lacks the internals, or if a step
+ * fails.
+ */
 export function listenInTwoSteps(server: net.Server, path: string, prepare: () => void): void {
   const [library, internals] = [net as NetInternals, server as ServerInternals];
   if (library._createServerHandle === undefined || internals._listen2 === undefined)

@@ -1,10 +1,10 @@
 /**
- * Writes to the handle behind a socket, without Node's stream layer.
+ * Writes directly to a socket's native handle, bypassing Node's stream layer.
  *
- * Handles are not public and differ between versions of Node.js. Up to some 26.x the caller makes a request object,
- * whose class is not exported either. Later versions make the request themselves, but only if the kernel does not take
- * all bytes at once. The first write of a thread goes through the stream and shows which version this is (`learnFrom`).
- * With any other kind of handle, `writeDirectly` stays null.
+ * Handles are private and differ between Node.js versions. Up to some 26.x release, the caller creates a write request
+ * object, whose class is not exported either. Later versions create the request themselves, and only if the kernel does
+ * not accept all bytes immediately. A thread's first write goes through the stream layer to detect which convention
+ * applies (`detectWriteApi`). With any other kind of handle, `writeDirectly` stays null.
  */
 import type { Socket } from 'node:net';
 import { fallbacksInUse } from './fallbacks.ts';
@@ -14,12 +14,14 @@ import { handleOf } from './handles.ts';
 export interface WriteRequest {
   oncomplete: ((this: WriteRequest, status: number) => void) | null;
   buffer: Uint8Array | null;
-  /** The result of a write that ended before `oncomplete` was set. Only newer versions of Node.js have it. */
+  /** The result of a write that completed before `oncomplete` was set. Only newer versions of Node.js set it. */
   writeStatus?: number | null;
 }
 
 interface CallerMadeRequest extends WriteRequest {
-  /** Returns -1 until the handle uses the request, which it does for a write that the kernel did not finish at once. */
+  /**
+   * Returns -1 until the handle uses the request, which it does only for a write that did not complete synchronously.
+   */
   getAsyncId(): number;
 }
 
@@ -30,11 +32,11 @@ export interface WriteHandle {
   readonly writeQueueSize: number;
 }
 
-/** Returns 0 if the kernel took all bytes, an error number below 0, or the request of a write in progress. */
+/** Returns 0 if the kernel accepted all bytes, a negative errno on failure, or the request of a write in progress. */
 type Write = (handle: WriteHandle, bytes: Uint8Array) => number | WriteRequest;
 
 /**
- * The function that writes to a handle, or null until the first write has shown how this version of Node.js does it.
+ * The function that writes directly to a handle, or null until `detectWriteApi` has observed the thread's first write.
  */
 export let writeDirectly: Write | null = null;
 
@@ -47,7 +49,7 @@ export function writeHandleOf(socket: Socket): WriteHandle | null {
   return null;
 }
 
-/** Works like `writeHandleOf` for the socket that carries a TLS socket. */
+/** Like `writeHandleOf`, for the socket underlying a TLS socket. */
 export function writeHandleBelow(socket: Socket): WriteHandle | null {
   const parent = (socket as { _parent?: Socket | null })._parent;
   if (parent) return writeHandleOf(parent);
@@ -55,7 +57,10 @@ export function writeHandleBelow(socket: Socket): WriteHandle | null {
   return null;
 }
 
-/** Watches the next write of the stream layer to this handle. */
+/**
+ * Intercepts the stream layer's next write to this handle, and sets `writeDirectly` to match the calling convention
+ * observed.
+ */
 export function learnFrom(handle: WriteHandle): void {
   const plain = handle.writeBuffer;
   handle.writeBuffer = function learning(this: WriteHandle, request, bytes) {
@@ -70,7 +75,10 @@ export function learnFrom(handle: WriteHandle): void {
 
 const writeWithHandlesRequest: Write = (handle, bytes) => handle.writeBuffer(null, bytes);
 
-/** Reuses a request that the handle did not need: one is nearly always enough for the whole thread. */
+/**
+ * Returns the write function for versions in which the caller creates the request. A request that a synchronous write
+ * did not use is reused, so one is almost always enough for the whole thread.
+ */
 function withCallersRequest(RequestClass: new () => CallerMadeRequest): Write {
   let spare: CallerMadeRequest | null = null;
   return (handle, bytes) => {

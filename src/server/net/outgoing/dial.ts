@@ -1,4 +1,4 @@
-/** Opens connections to other servers. All features do it here. */
+/** Opens outgoing connections to other servers. All features use this module for that. */
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -7,7 +7,10 @@ import { tlsLibrary } from '../tls/tls-library.ts';
 import { namesAuthorities, readClientMaterial } from '../tls/tls-material.ts';
 
 export interface DialOptions {
-  /** With `true`, the certificates are read now. A context avoids reading them for each of many connections. */
+  /**
+   * Whether to use TLS. With `true`, the certificate files are read on each call; pass a SecureContext to avoid that
+   * for many connections.
+   */
   readonly tls: boolean | SecureContext;
   readonly onread?: net.OnReadOpts;
   /** Called when the connection is open, and with TLS after the handshake. */
@@ -15,8 +18,9 @@ export interface DialOptions {
 }
 
 /**
- * Connects from `bind-source-addr`, because the other side takes the source for this server's address unless one is
- * announced. Throws if the port or the certificates are invalid; later errors are events of the socket.
+ * Connects to `host`, binding to `bind-source-addr` if it is set, because the peer treats the source address as this
+ * server's address unless another is announced. Throws if the port or the certificates are invalid; later errors are
+ * emitted by the socket.
  */
 export function dial(
   settings: SettingsStore,
@@ -26,14 +30,16 @@ export function dial(
 ): net.Socket {
   const source = settings.text('bind-source-addr');
   const family = net.isIP(source);
-  // The setting takes any text, for which `connect` would throw.
+  // Use the source address only if it is an IP address of a matching family. The setting accepts any string, on which
+  // `connect` would throw.
   const fits = family !== 0 && (net.isIP(host) || family) === family;
   const address = { host, port, onread, ...(fits && { localAddress: source, family }) };
   if (tls === false) return net.connect(address, onConnect);
   const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
   // Proxies route by SNI, which must not be an IP address (RFC 6066).
   const servername = net.isIP(host) === 0 ? host : undefined;
-  // As in Redis, only the CA is checked. Public CAs sign for anybody, so with them the host name must match, too.
+  // As in Redis, verify only the certificate chain, not the host name. Public CAs sign for anybody, so if they are
+  // trusted, the host name must also match.
   const usesPublicCas = tls === true && !namesAuthorities(settings);
   const trust = usesPublicCas ? { ca: undefined } : { checkServerIdentity: () => undefined };
   const socket = tlsLibrary().connect({ ...address, ...material, ...trust, servername }, onConnect);

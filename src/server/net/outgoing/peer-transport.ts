@@ -1,4 +1,4 @@
-/** TCP or, with `tls-cluster`, TLS between nodes that speak a protocol of their own. */
+/** Creates the sockets for a custom node-to-node protocol: plain TCP, or TLS if `tls-cluster` is set. */
 
 import net from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -10,7 +10,7 @@ import { dial } from './dial.ts';
 
 export interface Transport {
   connect(host: string, port: number): net.Socket;
-  /** Returns the socket to use in place of an accepted one. */
+  /** Returns the socket to use for an accepted connection: a TLS wrapper, or `socket` itself. */
   accept(socket: net.Socket): net.Socket;
 }
 

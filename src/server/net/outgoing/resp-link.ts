@@ -1,6 +1,6 @@
 /**
- * The client for commands to other nodes, such as those that move keys. Each reply must be one line, or an array of
- * one such reply.
+ * A minimal RESP client for commands to other nodes, such as those that move keys. Each reply must be a single line, or
+ * an array containing one such reply.
  */
 
 import type net from 'node:net';
@@ -10,14 +10,16 @@ import type { Host, Timer } from '../../../env/host.ts';
 import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
 import { dial } from './dial.ts';
 
-/** The arguments of a command. Strings are latin1, and an array is one argument in pieces. */
+/**
+ * The arguments of a command. Strings are encoded as latin1, and an array of buffers is concatenated into one argument.
+ */
 export type Words = readonly (string | number | Buffer | Buffer[])[];
 
-/** The max size of one write, which bounds the time for encryption. The timeout starts again after each write. */
+/** The maximum size of one write, which bounds the time spent on encryption. The timeout restarts after each write. */
 const WRITE_BYTES = 256 * 1024;
-/** Shorter buffers are copied, and share a write. */
+/** Buffers below this size are copied and coalesced into one write. */
 const SHORT_BYTES = 16 * 1024;
-/** A text of 64 KiB, and its frame. */
+/** The maximum reply size: a string of 64 KiB plus its RESP framing. */
 const MAX_REPLY_BYTES = 65 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const KEEP_ALIVE_MS = 5000;
@@ -29,7 +31,7 @@ const MARKS: Partial<Record<Reply['kind'], string>> = {
   nil: '*-1',
 };
 
-/** The reason why a RespLink has ended. `phase` says what the link was doing then. */
+/** The error with which a RespLink has closed. `phase` is what the link was doing at the time. */
 export class RespLinkError extends Error {
   readonly phase: 'connecting' | 'writing' | 'reading';
   readonly isTimeout: boolean;
@@ -51,15 +53,17 @@ interface Request {
 }
 
 /**
- * Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls
- * reject.
+ * A RESP client connection that connects on construction and pipelines commands. After its first error or timeout it is
+ * closed, and all calls reject.
  */
 export class RespLink {
-  /** The link fails if it waits this long for a reply and no bytes move. */
+  /** The link fails if it waits this long for a reply without sending or receiving any bytes. */
   timeoutMs: number;
-  /** Why the link has ended, or null while it is open. */
+  /** The error with which the link has closed, or null while it is open. */
   error: RespLinkError | null = null;
-  /** If set, the next timeout calls it instead, and the link waits once more. */
+  /**
+   * If set, the next timeout calls this function instead of failing, and the link waits for one more timeout period.
+   */
   onSilence: (() => void) | null = null;
   private readonly host: Host;
   private socket: net.Socket | null = null;
@@ -86,7 +90,7 @@ export class RespLink {
       return;
     }
     const onData = host.guard((bytes: Buffer) => this.onData(bytes), undefined);
-    // A name with several addresses fails with only a code.
+    // If a host name resolves to several addresses, the connection error has only a code and no message.
     const onError = host.guard(
       (error: NodeJS.ErrnoException) => this.fail(error.message || String(error.code)),
       undefined,
@@ -105,21 +109,22 @@ export class RespLink {
   }
 
   /**
-   * Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. That is returned as '$' and its
-   * text.
+   * Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. A bulk string is returned as '$'
+   * followed by its contents.
    */
   async callForText(...words: Words): Promise<string> {
     return (await this.send([words], true))[0];
   }
 
   /**
-   * Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there.
+   * Sends several commands like `call`, and returns their replies in order. Large buffers are not copied, and must not
+   * be modified until the replies have arrived.
    */
   pipeline(commands: readonly Words[]): Promise<string[]> {
     return this.send(commands, false);
   }
 
-  /** The IP addresses of the two ends. The link must be connected. */
+  /** The local and remote IP addresses. The link must be connected. */
   get addresses(): { local: string; remote: string } {
     return { local: this.socket!.localAddress!, remote: this.socket!.remoteAddress! };
   }
@@ -146,7 +151,8 @@ export class RespLink {
     const onWritten = (error?: Error | null): void => {
       if (error) return this.fail(error.message);
       this.restartTimer();
-      // The system may take all writes at once, and the event loop would not run between them.
+      // Yield to the event loop between writes, which would otherwise starve if the kernel accepts all of them
+      // immediately.
       if (this.unsent.length > 0) this.host.soon(() => this.writeNext());
       else this.isWriting = false;
     };
@@ -174,7 +180,8 @@ export class RespLink {
     this.timer?.close();
     this.timer = null;
     if (this.requests.length === 0) return;
-    // If this thread was busy, the reply may be in the socket: it is read before `soon`.
+    // Defer the timeout with `soon`: if this thread was busy, the reply may already be in the socket, and is then read
+    // first.
     const expire = (): void => this.host.soon(() => this.timer === timer && this.timeOut());
     const timer: Timer = this.host.after(Math.min(this.timeoutMs, MAX_TIMER_MS), expire);
     this.timer = timer;
@@ -201,7 +208,7 @@ export class RespLink {
   }
 }
 
-/** Returns a reply as `call` and `callForText` describe it. Throws if it has no such form. */
+/** Formats a reply as the string that `call` and `callForText` return. Throws for any other reply type. */
 function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
   if (kind === 'array' && items.length === 1) return lineOf(items[0], allowsBulk);
   const mark = MARKS[kind];
@@ -209,7 +216,7 @@ function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
   return mark + text;
 }
 
-/** Yields the bytes of the commands, in pieces of about WRITE_BYTES. */
+/** Encodes the commands as RESP, and yields the bytes in chunks of about WRITE_BYTES. */
 function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
   let text = '';
   for (const words of commands) {

@@ -1,10 +1,10 @@
-/** The state of a neutral session, as it travels to another worker. */
+/** Serializes a neutral session (`Session.isNeutral`) for a move to another worker, and restores it there. */
 import { type ServerContext, Session } from '../../../engine/api/session/session.ts';
 import type { PackedSession } from '../../threads/routing-messages.ts';
 
 /**
- * Copies all fields with plain values, so a new field needs no entry here. Objects belong to a thread, and a neutral
- * session needs none.
+ * Serializes a session. All primitive fields are copied generically, so a new field needs no change here. Object fields
+ * are skipped: they belong to one thread, and a neutral session needs none.
  */
 export function packSession(session: Session): PackedSession {
   const states = Object.entries(session.states).map(([name, state]) => [name, plainFields(state)]);

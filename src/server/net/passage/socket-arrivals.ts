@@ -1,4 +1,4 @@
-/** The worker's end of socket-passage.ts: a local server that gets messages with accepted sockets. */
+/** The worker's side of socket-passage.ts: a local server that receives messages with accepted sockets. */
 import { once } from 'node:events';
 import net from 'node:net';
 import type { SocketMessage, SocketSource } from '../../threads/thread-messages.ts';
@@ -17,7 +17,7 @@ export async function receiveSockets({ way, path }: SocketSource, take: Take): P
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true });
   server.on('connection', (local) => {
     if (way === 'relay') return void receiveRelayed(local, take);
-    // The acceptor needs one connection, and nobody else may have one.
+    // Stop listening after the acceptor's single connection, so that no other process can connect.
     server.close();
     receiveDescriptors(local, take);
   });
@@ -29,7 +29,7 @@ function receiveDescriptors(local: net.Socket, take: Take): void {
   line.socket.on('data', (text) => {
     const handle = line.takeHandle();
     line.socket.write(RECEIVED);
-    // The client may have been disconnected before.
+    // No handle arrives if the client's socket was closed before it was sent.
     if (handle !== null) take({ ...JSON.parse(String(text)), socket: unreadSocket(handle) });
   });
 }

@@ -1,13 +1,13 @@
 /**
- * How accepted sockets get from the acceptor to the workers, each with a message.
+ * Passes accepted sockets from the acceptor to the workers, each together with a message, in one of three modes:
  *
- *   transfer    Node.js moves them with the message: 24.21, 26.6 and later
+ *   transfer    Node.js transfers the socket with the message: 24.21, 26.6 and later
  *   descriptor  older versions: a local connection to each worker carries file descriptors, as between the processes of
  *               node:cluster
  *   relay       older versions on Windows: the acceptor copies bytes between the client and a local connection to the
  *               worker
  *
- * socket-arrivals.ts is the worker's end of the last two. It answers each message with a byte.
+ * socket-arrivals.ts is the worker's side of the last two modes. It acknowledges each message with one byte.
  */
 
 import { once } from 'node:events';
@@ -22,7 +22,7 @@ import type { SocketMessage, SocketSource, SocketWay } from '../../threads/threa
 import { type DescriptorLine, descriptorLine } from '../node-internals/descriptor-line.ts';
 
 /**
- * Returns the best way that this system and this version of Node.js offer. Tests can name another one in
+ * Returns the best mode that this OS and Node.js version support. Tests can override it with the environment variable
  * `SKEIN_SOCKETS`.
  */
 export function socketWay(): SocketWay {
@@ -32,7 +32,7 @@ export function socketWay(): SocketWay {
   return process.platform === 'win32' ? 'relay' : 'descriptor';
 }
 
-/** The log line for each way. */
+/** The startup log line for each mode, or '' for none. */
 export const NOTICES: Readonly<Record<SocketWay, string>> = {
   transfer: '',
   descriptor: 'Connections reach the workers as file descriptors (Node.js 24.21 and later move them faster)',
@@ -40,8 +40,8 @@ export const NOTICES: Readonly<Record<SocketWay, string>> = {
 };
 
 /**
- * Tries to transfer a socket that has no connection. Versions that can transfer connected ones refuse it with a
- * specific error.
+ * Detects support for socket transfer by trying to transfer an unconnected socket. Versions that can transfer connected
+ * sockets fail with ERR_WORKER_HANDLE_NOT_TRANSFERABLE.
  */
 function canTransfer(): boolean {
   const socket = new net.Socket();
@@ -53,7 +53,7 @@ function canTransfer(): boolean {
   }
 }
 
-/** Creates a private directory, because nobody else may connect to the workers. */
+/** Creates a private temporary directory for the socket files, so that other users cannot connect to the workers. */
 function ownDirectory(): string {
   return mkdtempSync(join(tmpdir(), 'skein-')) + sep;
 }
@@ -63,10 +63,10 @@ function uniqueName(): string {
   return `${process.platform === 'win32' ? '\\\\.\\pipe\\' : '\0'}skein-${randomHex(8)}-`;
 }
 
-/** Sends accepted sockets to the workers in one of the three ways. It runs on the acceptor. */
+/** Sends accepted sockets to the workers in one of the three modes. Runs on the acceptor. */
 export class SocketPassage {
   readonly way: SocketWay;
-  /** The source of each worker, indexed by worker. */
+  /** The address at which each worker receives sockets, indexed by worker. */
   private readonly sources: SocketSource[] = [];
   private readonly lines: DescriptorQueue[] = [];
 
@@ -75,22 +75,25 @@ export class SocketPassage {
   }
 
   /**
-   * False if worker threads must not end. Two handles of a worker share the descriptor of its line
-   * (descriptor-line.ts). The end of the thread would close it twice, and another thread may open a file with that
-   * number in between.
+   * False if worker threads must not exit. In `descriptor` mode, two handles of a worker share the descriptor of its
+   * channel (descriptor-channel.ts). Thread exit would close that descriptor twice, and another thread may have opened
+   * a file with the same number in between.
    */
   get letsThreadsEnd(): boolean {
     return this.way !== 'descriptor';
   }
 
-  /** Returns what a worker needs to get its sockets. */
+  /** Chooses and returns the mode and local address by which `worker` will receive its sockets. */
   prepare(worker: number): SocketSource {
     const { way } = this;
     const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownDirectory() : uniqueName();
     return (this.sources[worker] = { way, path: `${beginning}${worker}` });
   }
 
-  /** Connects to a worker's source if the way needs that. Call it once the worker listens, before the first `send`. */
+  /**
+   * In `descriptor` mode, connects to the worker's local address. Call it once the worker listens, before the first
+   * `send`.
+   */
   async open(worker: number): Promise<void> {
     if (this.way !== 'descriptor') return;
     const { path } = this.sources[worker];
@@ -103,14 +106,14 @@ export class SocketPassage {
   send(thread: WorkerLink, worker: number, message: SocketMessage): void {
     if (this.way === 'descriptor') this.lines[worker].add(message);
     else if (this.way === 'relay') relay(message, this.sources[worker].path);
-    // Sockets can be transferred, but @types/node does not allow it.
+    // The cast is needed because @types/node does not declare sockets as transferable.
     else thread.postMessage(message, [message.socket as unknown as ArrayBuffer]);
   }
 }
 
 /**
- * Messages for one worker. Each waits for the answer to the one before: then the worker has the descriptor, and this
- * thread closes its own.
+ * Sends socket messages to one worker, one at a time. Each message waits for the acknowledgement of the previous one,
+ * after which the worker has that descriptor and this thread closes its own copy.
  */
 class DescriptorQueue {
   private readonly line: DescriptorLine;
@@ -135,8 +138,8 @@ class DescriptorQueue {
 }
 
 /**
- * Connects a client with a worker. The worker learns the addresses of the client, which its own connection does not
- * have.
+ * Proxies a client connection to a worker over a local connection. The first message carries the client's addresses,
+ * which the worker cannot obtain from the local connection.
  */
 function relay({ socket: client, ...message }: SocketMessage, path: string): void {
   const { remoteAddress, remotePort, localAddress, localPort } = client;
@@ -148,7 +151,7 @@ function relay({ socket: client, ...message }: SocketMessage, path: string): voi
     client.pipe(local);
     local.pipe(client, { end: false });
   });
-  // The worker never closes only its side.
+  // The worker never half-closes, so its EOF closes the client connection completely.
   local.on('end', () => client.end(() => client.destroy()));
   local.on('error', () => client.destroy());
   client.on('error', () => local.destroy());

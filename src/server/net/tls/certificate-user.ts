@@ -1,4 +1,4 @@
-/** The setting tls-auth-clients-user: a client's certificate names its user. */
+/** Implements tls-auth-clients-user: authenticates a client as the ACL user named in its certificate. */
 import { X509Certificate } from 'node:crypto';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { logIn } from '../../../engine/api/session/authentication.ts';
@@ -11,8 +11,8 @@ import { tlsLibrary } from './tls-library.ts';
 const URI = 'URI:';
 
 /**
- * Logs a new session in as the first enabled user that its certificate names. If there is none, it stays the default
- * user's, and ACL LOG says so.
+ * Authenticates a new session as the first enabled user that its certificate names. If the names match no enabled user,
+ * the session keeps the default user, and the failure is recorded in the ACL LOG.
  */
 export function logInByCertificate(session: Session, tls: TLSSocket | SslConnection): void {
   const { settings, users } = session.server;
@@ -27,19 +27,23 @@ export function logInByCertificate(session: Session, tls: TLSSocket | SslConnect
   else if (names.length > 0) recordRefusal(session, 'tls-cert', '', false, names[0]);
 }
 
-/** Returns null if the handshake has passed without a valid certificate (tls-auth-clients). */
+/**
+ * Returns the client's verified certificate, or null if the handshake succeeded without one, as tls-auth-clients may
+ * allow.
+ */
 function validCertificate(tls: TLSSocket | SslConnection): PeerCertificate | null {
   if (!(tls instanceof SslConnection)) return certificateError(tls) ? null : tls.getPeerCertificate();
   const bytes = tls.certificate();
   if (bytes === null) return null;
-  // `toLegacyObject` would load the parts of node:tls in an order that leaves it without some functions for good.
+  // Load node:tls first. Otherwise `toLegacyObject` loads its internal modules in an order that leaves some node:tls
+  // functions permanently undefined.
   tlsLibrary();
   return new X509Certificate(bytes).toLegacyObject();
 }
 
 /**
- * Returns the URIs in a list of alternative names. Node.js writes a name with special characters as JSON, and escapes
- * its commas.
+ * Returns the URIs in a subjectAltName string. Node.js encodes a name with special characters as a JSON string, with
+ * its commas escaped.
  */
 function urisOf(alternativeNames: string): string[] {
   const uris = alternativeNames.split(', ').flatMap((name) => (name.startsWith(URI) ? name.slice(URI.length) : []));

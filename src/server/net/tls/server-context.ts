@@ -1,26 +1,32 @@
 /**
  * The node:tls context for accepted connections.
  *
- * Node.js lists the names of all CAs in its CertificateRequest, and has no option against that. Redis lists none. Java
- * refuses a handshake message of more than 32 KB, and 64 KB of names cannot be encoded, so long lists are omitted:
+ * Node.js lists the names of all CAs in its CertificateRequest, and has no option to disable that. Redis lists none.
+ * Java rejects a handshake message of more than 32 KB, and 64 KB of names cannot be encoded, so long lists are omitted:
  *
  * - TLS 1.2: an OpenSSL option empties the list.
- * - TLS 1.3: that option leaves an empty extension, which RFC 8446 forbids and Java refuses. So the socket uses a
+ * - TLS 1.3: that option leaves an empty extension, which RFC 8446 forbids and Java rejects. So the socket uses a
  *   context without CAs while the server writes its handshake messages. That context trusts no client.
  */
 import type { SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import { tlsLibrary } from './tls-library.ts';
 import type { TlsMaterial } from './tls-material.ts';
 
-/** This many names take a few KB at most, which is not worth two context switches per handshake. */
+/**
+ * Up to this many CA names are listed. They take a few KB at most, which does not justify switching the TLS context
+ * twice per handshake.
+ */
 const MAX_LISTED_CAS = 16;
 /** From <openssl/ssl.h>. Node.js does not export it. */
 const SSL_OP_DISABLE_TLSEXT_CA_NAMES = 1 << 9;
 
-/** Is shared by all connections with the same settings. The constructor throws if node:tls refuses the options. */
+/**
+ * The TLS context shared by all accepted connections with the same settings. The constructor throws if node:tls rejects
+ * the options.
+ */
 export class ServerContext {
   readonly secureContext: SecureContext;
-  /** Null if the CAs are few enough to be listed. */
+  /** The same context without CAs, or null if there are few enough CAs to list them. */
   private readonly withoutCas: SecureContext | null;
 
   constructor(options: TlsMaterial & Pick<SecureContextOptions, 'ticketKeys' | 'sessionIdContext'>) {
@@ -35,7 +41,8 @@ export class ServerContext {
   omitCaNames(socket: TLSSocket): void {
     const { secureContext, withoutCas } = this;
     if (withoutCas === null) return;
-    // OpenSSL derives the first secret after ServerHello, and the second after the server's Finished.
+    // Use the key log events to switch contexts at the right points: OpenSSL derives the handshake secret after
+    // ServerHello, and the traffic secret after the server's Finished.
     socket.on('keylog', (line: Buffer) => {
       const label = line.toString('latin1', 0, line.indexOf(' '));
       if (label === 'SERVER_HANDSHAKE_TRAFFIC_SECRET') socket.setKeyCert(withoutCas);

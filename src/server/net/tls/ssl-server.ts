@@ -1,4 +1,7 @@
-/** Which connections of a worker get their TLS straight from OpenSSL, and with which context. */
+/**
+ * Decides whether a worker's TLS connections call OpenSSL directly instead of using node:tls, and provides their
+ * contexts.
+ */
 import { type OpenSsl, OpenSslError, openSsl } from '../../../env/openssl.ts';
 import { type SslCensus, SslConnection, type SslInTransit } from '../../../env/ssl-connection.ts';
 import { SslContext, type SslContextOptions } from '../../../env/ssl-context.ts';
@@ -6,7 +9,7 @@ import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
 export interface SslServerDeps {
-  /** True if the process uses io_uring. Without it, all TLS is that of node:tls. */
+  /** True if the process uses io_uring. Without io_uring, all TLS connections use node:tls. */
   usesUring: boolean;
   store: TlsStore;
   census: SslCensus;
@@ -19,10 +22,13 @@ export function openSslError(): string | null {
   return typeof library === 'string' ? library : null;
 }
 
-/** Owns the contexts of one worker until `close`. `mode` is always a value of tls-auth-clients. */
+/** Owns the OpenSSL contexts of one worker until `close`. Each `mode` parameter is a value of tls-auth-clients. */
 export class SslServer {
   private readonly deps: SslServerDeps;
-  /** The contexts of the store's version `version`, by mode. It is null if OpenSSL has refused that one. */
+  /**
+   * The contexts for version `version` of the TLS store, keyed by mode. An entry is null if OpenSSL rejected the
+   * settings.
+   */
   private readonly contexts = new Map<string, SslContext | null>();
   private version = 0;
 
@@ -30,25 +36,25 @@ export class SslServer {
     this.deps = deps;
   }
 
-  /** Returns true if new connections get their TLS from here. */
+  /** Returns true if new connections use OpenSSL directly, and false if they use node:tls. */
   serves(mode: string): boolean {
     return this.contextFor(mode) !== null;
   }
 
-  /** Returns the TLS of a new connection, or null if it has to use node:tls. */
+  /** Creates the TLS state for a new connection, or returns null if the connection must use node:tls. */
   accept(mode: string): SslConnection | null {
     const context = this.contextFor(mode);
     return context === null ? null : SslConnection.accept(context, this.deps.census);
   }
 
-  /** Takes over the TLS of a connection from another worker. */
+  /** Takes ownership of the TLS state of a connection that has moved from another worker. */
   takeOver(transit: SslInTransit): SslConnection {
     const library = openSsl();
     if (typeof library === 'string') throw new Error(`only another thread can call OpenSSL: ${library}`);
     return SslConnection.takeOver(library, transit, this.deps.census);
   }
 
-  /** Frees the contexts. Open connections keep theirs. */
+  /** Releases the contexts. Open connections keep their own references to them. */
   close(): void {
     for (const context of this.contexts.values()) context?.free();
     this.contexts.clear();
@@ -67,14 +73,15 @@ export class SslServer {
 
   private newContext(library: OpenSsl, mode: string): SslContext | null {
     const { ticketKeys: _, sslTicketKeys, ...material } = this.deps.store.read();
-    // The material of a server has all fields. One that SslContext does not know is an error of types here.
+    // Server material always has all fields set. This assignment fails to compile if TlsMaterial has a field that
+    // SslContext does not support.
     const known: Required<Pick<SslContextOptions, keyof typeof material>> = material as Required<typeof material>;
     const ticketKeys = Buffer.from(sslTicketKeys, 'base64');
     try {
       return new SslContext(library, { ...known, ...clientAuthOptions(mode), ticketKeys });
     } catch (error) {
       if (!(error instanceof OpenSslError)) throw error;
-      // Node.js has accepted these settings, or they would not be in the store.
+      // Fall back to node:tls, which has accepted these settings, or they would not be in the store.
       this.deps.warn(`A worker serves new TLS clients through node:tls, because OpenSSL refuses ${error.message}`);
       return null;
     }

@@ -1,12 +1,14 @@
 /**
- * TLS between a socket of a transport and its connection, by OpenSSL. The transport moves records as it moves any
- * bytes, and the connection sees a plain socket.
+ * An OpenSSL-based TLS layer between a transport's socket and its connection. The transport moves TLS records like any
+ * other bytes, and the connection sees a plaintext socket.
  *
- *   transport ──► onBytes ──► SslConnection ──► the thread's buffer of plain bytes ──► connection
- *   transport ◄── its writer ◄── SslWriter ◄────────────────────────────────────────── connection
+ *   transport ──► onBytes ──► SslConnection ──► the thread's plaintext buffer ──► connection
+ *   transport ◄── its writer ◄── SslWriter ◄───────────────────────────────────── connection
  *
- * Invariant 1: the SSL is freed when the socket ends, closes or is destroyed, or else handed over by `release`.
- * Invariant 2: records are decrypted in their order: what the SSL has been fed, then `held`, then those of the socket.
+ * Invariant 1: the SSL object is freed when the socket ends, closes or is destroyed, unless `release` has handed it
+ * over.
+ * Invariant 2: records are decrypted in order: first those already fed to the SSL object, then `held`, then new bytes
+ * from the socket.
  */
 import type { Socket } from 'node:net';
 import type { Host } from '../../../env/host.ts';
@@ -19,38 +21,39 @@ import { ClientSocket, type ReleasedSocket } from '../transport.ts';
 import type { EstablishedSsl } from './ssl-handshake.ts';
 import { SslWriter } from './ssl-writer.ts';
 
-/** The free space in front of the plain bytes, for a partial frame from an earlier read. */
+/** The free space before the plaintext, for a partial frame from an earlier read. */
 const LEAD_BYTES = 64 * 1024;
 const PLAIN_BYTES = LEAD_BYTES + 512 * 1024;
 /**
- * A client may send this many records without data in a second. A KeyUpdate has 27 bytes and costs as much as several
- * commands, so one read of them would hold up all other clients. SslWriter.keyUpdateCredit allows more.
+ * The maximum number of records without application data that a client may send per second. A KeyUpdate is 27 bytes
+ * long and costs as much as several commands, so one read full of them would stall all other clients.
+ * SslWriter.keyUpdateCredit allows more.
  */
 const MAX_CONTROL_RECORDS = 64;
 const NO_BYTES = Buffer.alloc(0);
 
-/** The thread's buffer of plain bytes, or null while a connection has it. */
+/** The thread's plaintext buffer, or null while a connection is using it. */
 let spare: Buffer | null = null;
 
-/** Owns the SSL of one connection. */
+/** A ClientSocket that decrypts and encrypts through OpenSSL. Owns the SSL object of one connection. */
 export class SslSocket extends ClientSocket implements ByteSink {
   private readonly below: ClientSocket;
   private readonly ssl: SslConnection;
   private readonly host: Pick<Host, 'soon'>;
   private readonly sink: ByteSink;
   private writer!: SslWriter;
-  /** Records that were read before this object had the socket, or by `readNow`. */
+  /** Undecrypted records that were read before this object took over the socket, or by `readNow`. */
   private held: Buffer;
-  /** True if `catchUp` has work. */
+  /** True if `catchUp` has buffered input to deliver. */
   private isBehind = false;
-  /** Where the rest of the records begins after `decrypt`. */
+  /** The offset of the first unconsumed record byte after a call of `decrypt`. */
   private pos = 0;
-  /** True after close_notify. Later bytes are dropped. */
+  /** True after close_notify was received. Later bytes are dropped. */
   private hasEnded = false;
   private hasToldEnd = false;
   private isClosed = false;
   private isPaused = false;
-  /** True while it passes bytes on, so that a slow script must not read the next ones. */
+  /** True while `receive` is delivering input. `readNow`, which runs during a slow script, must then not read ahead. */
   private isReceiving = false;
   private controlRecords = 0;
 
@@ -69,7 +72,8 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.sink = makeSink(this);
     this.writer.keyUpdateCredit = keyUpdateCredit;
     this.writer.sendOwnRecords();
-    // No command may run now, because a connection can arrive in the middle of a slow script.
+    // Defer delivering the buffered records: no command may run now, because a connection can arrive in the middle of a
+    // slow script.
     this.fallBehind();
   }
 
@@ -102,7 +106,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     return !(this.isPaused || this.hasEnded || this.isClosed);
   }
 
-  /** Decrypts all of buf[start, end), and passes it on. */
+  /** Decrypts all of buf[start, end), and passes the plaintext to the sink. */
   private receive(buf: Buffer, start: number, end: number): void {
     const plain = spare ?? Buffer.allocUnsafeSlow(PLAIN_BYTES);
     spare = null;
@@ -119,8 +123,9 @@ export class SslSocket extends ClientSocket implements ByteSink {
   }
 
   /**
-   * Decrypts records of buf[pos, end) into `plain` from `from` on, while it has room. Returns the end of the plain
-   * bytes, and sets `this.pos`. It reads at least once, which finds a close_notify that another worker has met.
+   * Decrypts records from buf[pos, end) into `plain` at offset `from`, while a whole record still fits. Returns the end
+   * offset of the plaintext, and sets `this.pos`. Reads at least once, to detect a close_notify that the previous
+   * worker had already received.
    */
   private decrypt(buf: Buffer, pos: number, end: number, plain: Buffer, from: number): number {
     const { ssl } = this;
@@ -136,14 +141,14 @@ export class SslSocket extends ClientSocket implements ByteSink {
     return this.isClosed ? from : at;
   }
 
-  /** Handles an SSL_RESULT of a read. */
+  /** Handles a read that returned an SSL_RESULT instead of data. */
   private handle(result: number): void {
     if (result === SSL_RESULT.ended) this.hasEnded = true;
-    // With input left, the read has stopped behind a whole record.
+    // If input remains, the read has stopped after a complete record without data, so count that record.
     else if (this.ssl.hasInput && !this.writer.spendCredit()) this.controlRecords++;
     const isSent = this.writer.sendOwnRecords();
     if (result !== SSL_RESULT.failed && isSent && this.controlRecords <= MAX_CONTROL_RECORDS) return;
-    // The sink hears of it at once, or a blocked client would be served.
+    // Notify the sink immediately, or a blocked client could still be served an element.
     this.sink.onClose();
     this.destroy();
   }
@@ -153,7 +158,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.isBehind = true;
   }
 
-  /** Passes on what is left from the handshake, from another worker, or from `readNow`. */
+  /** Decrypts and delivers the input left over from the handshake, from the previous worker, or from `readNow`. */
   private catchUp(): void {
     if (!this.isBehind) return;
     const { held } = this;
@@ -171,14 +176,14 @@ export class SslSocket extends ClientSocket implements ByteSink {
     }
     const end = this.decrypt(this.held, 0, this.held.length, buf, 0);
     this.held = this.held.subarray(this.pos);
-    // The rest, and the end of the input, wait for the event loop.
+    // Leave the remaining records and any EOF to the event loop.
     this.fallBehind();
     return end;
   }
 
-  // ---- end
+  // ---- closing
 
-  /** A client that closes its side without close_notify is served as well, because a partial command never runs. */
+  /** Handles EOF. A missing close_notify is tolerated: truncation is harmless, because a partial command never runs. */
   onEnd(): void {
     this.catchUp();
     this.tellEnd();
@@ -195,7 +200,10 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.sink.onClose();
   }
 
-  /** Sends close_notify if the kernel takes it at once, so that the client can tell the close from a truncation. */
+  /**
+   * Closes the socket. Sends close_notify first if the kernel accepts it immediately, so that the client can
+   * distinguish the close from a truncation.
+   */
   override destroy(): void {
     if (!this.isDestroyed) {
       this.ssl.shutDown();

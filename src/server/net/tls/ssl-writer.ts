@@ -1,10 +1,10 @@
 /**
- * Encrypts the output of a connection by OpenSSL, and gives the records to the writer of its socket.
+ * Encrypts a connection's output with OpenSSL, and passes the records to the writer of the underlying socket.
  *
- * Output is encrypted only while the kernel has taken all earlier records. So what a client does not read waits here
- * as plain bytes, and at most one pass of it exists twice.
+ * Output is encrypted in passes of up to PASS_BYTES, and only once the kernel has accepted all earlier records. So
+ * output that a client does not read waits here as plaintext, and at most one pass exists in both forms.
  *
- * Invariant: while bytes wait, either the writer below has pending bytes, or the next pass is scheduled.
+ * Invariant: while bytes are queued, either the underlying writer has pending bytes, or the next pass is scheduled.
  */
 import type { Host } from '../../../env/host.ts';
 import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, type SslConnection } from '../../../env/ssl-connection.ts';
@@ -12,21 +12,30 @@ import type { OutputWriter } from '../local-socket.ts';
 import { OutputQueue } from '../output-queue.ts';
 import type { ClientSocket } from '../transport.ts';
 
-/** Longer output continues in the next event loop iteration, so that it does not hold up other connections. */
+/**
+ * The maximum number of records per pass. Longer output continues in the next event loop iteration, so that it does not
+ * stall other connections.
+ */
 const PASS_RECORDS = 8;
 const PASS_BYTES = PASS_RECORDS * RECORD_BYTES;
-/** OpenSSL answers each attempt to renegotiate with an alert. A client may leave this many of them unread. */
+/**
+ * The number of control responses that a client may leave unread before it is disconnected. OpenSSL responds to each
+ * renegotiation attempt with an alert.
+ */
 const MAX_UNREAD_ANSWERS = 16;
-/** A requested key update takes OpenSSL two reads without data, and its answer may have to wait for the client. */
+/**
+ * The credit that one key update consumes: two OpenSSL reads without data, plus one response that the client may not
+ * have read yet.
+ */
 const CREDIT_PER_RECORD = 3;
-/** This covers 256 MB of a long reply in transit, or 16 MB in records of 1 KB. */
+/** The maximum credit, which covers 256 MB of a long reply in transit, or 16 MB in records of 1 KB. */
 const MAX_KEY_UPDATE_CREDIT = 16 * 1024 * CREDIT_PER_RECORD;
 
 /** The thread's buffer for the records of a pass, or null while it is in use. */
 let spare: Buffer | null = null;
 
 export interface SslWriterEvents {
-  /** Called when the kernel has taken all pending bytes. */
+  /** Called when the kernel has accepted all pending bytes. */
   onDrain(): void;
   /** Called every second. */
   onSweep(): void;
@@ -34,12 +43,15 @@ export interface SslWriterEvents {
   destroy(): void;
 }
 
-/** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
+/**
+ * Encrypts output, and buffers the bytes that the kernel does not accept, in order and without a limit. The caller must
+ * monitor `pendingBytes`.
+ */
 export class SslWriter implements OutputWriter {
   /**
-   * The number of reads without data and of unread answers that are exempt from the client's limits. Each record sent
-   * pays for one key update: when a key wears out, Java requests an update for each record that it reads, until the
-   * answer arrives behind all records in transit.
+   * The number of reads without data and of unread responses that are exempt from the client's limits. Each record sent
+   * earns credit for one key update. The reason: when a key reaches its usage limit, Java requests an update for every
+   * record that it reads, until the response arrives after all records in transit.
    */
   keyUpdateCredit = 0;
   private readonly socket: ClientSocket;
@@ -48,12 +60,15 @@ export class SslWriter implements OutputWriter {
   private readonly host: Pick<Host, 'soon'>;
   private readonly events: SslWriterEvents;
   private readonly waiting = new OutputQueue();
-  /** True during a pass. A write of the ring may end earlier ones, whose connections then write, too. */
+  /**
+   * True during a pass. Guards against reentrancy: an io_uring write may complete earlier writes, whose connections
+   * then write again.
+   */
   private isPassing = false;
   private isScheduled = false;
   private unreadAnswers = 0;
 
-  /** `socket` carries the records. */
+  /** `socket` is the underlying socket to which the encrypted records are written. */
   constructor(socket: ClientSocket, ssl: SslConnection, host: Pick<Host, 'soon'>, events: SslWriterEvents) {
     this.socket = socket;
     this.below = socket.createWriter(() => this.continue());
@@ -105,7 +120,7 @@ export class SslWriter implements OutputWriter {
     });
   }
 
-  /** Makes the next pass, if the kernel has taken the last one. */
+  /** Runs the next pass, if the kernel has accepted all records of the previous one. */
   private continue(): void {
     if (this.socket.isDestroyed || this.below.pendingBytes > 0) return;
     if (this.isPassing) return this.schedule();
@@ -117,8 +132,8 @@ export class SslWriter implements OutputWriter {
   }
 
   /**
-   * Sends the records that OpenSSL has made by itself: the end of the handshake, key updates and alerts. Returns false
-   * if the client asks for such records and does not read them.
+   * Sends the records that OpenSSL has generated itself: the end of the handshake, key updates and alerts. Returns
+   * false if the client keeps triggering such records without reading them.
    */
   sendOwnRecords(): boolean {
     const records = this.ssl.takeOutput();
@@ -129,7 +144,7 @@ export class SslWriter implements OutputWriter {
     return this.unreadAnswers <= MAX_UNREAD_ANSWERS;
   }
 
-  /** Takes one unit of `keyUpdateCredit`. Returns false if there is none. */
+  /** Consumes one unit of `keyUpdateCredit`. Returns false if none is left. */
   spendCredit(): boolean {
     if (this.keyUpdateCredit === 0) return false;
     this.keyUpdateCredit--;

@@ -1,11 +1,11 @@
 /**
- * Begins TLS on new connections of a thread.
+ * Performs the TLS handshakes of a thread's new connections.
  *
  *   begin ──► the first bytes arrive ──► queue ──► handshake ──► onSecure: the connection is served like any other
  *
- * A handshake needs about a millisecond, most of it for one signature after the client's first bytes. So these bytes
- * wait in a queue, from which each event loop iteration takes few: a crowd of new clients does not hold up the others.
- * A client that sends nothing costs a socket.
+ * A handshake takes about a millisecond, mostly for one signature after the client's first bytes. So handshakes are
+ * queued when those bytes arrive, and each event loop iteration starts only a few. A burst of new clients therefore
+ * does not stall existing ones. A client that sends nothing costs only a socket.
  */
 
 import type { Socket } from 'node:net';
@@ -24,7 +24,7 @@ import type { SslServer } from './ssl-server.ts';
 import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
-/** One iteration starts handshakes for this long, and at least one. */
+/** The time budget for starting handshakes in one event loop iteration. At least one handshake is always started. */
 const STARTS_MS = 1;
 /** A client that has not finished its handshake after this time is disconnected. */
 const MAX_SECONDS = 60;
@@ -36,35 +36,35 @@ export interface TlsHandshakesDeps {
   log: (text: string) => void;
 }
 
-/** The receiver of a handshake's outcome. Exactly one of its functions is called, once. */
+/** Receives the outcome of a handshake. Exactly one of its methods is called, once. */
 export interface TlsSink {
   onSecure(socket: TLSSocket): void;
   onFailure(): void;
 }
 
 export interface ClientTlsSink extends TlsSink {
-  /** Takes over a paused socket, and the TLS that OpenSSL has established on it. */
+  /** Takes ownership of a paused socket, and of the TLS state that OpenSSL has established on it. */
   onEstablished(socket: Socket, established: EstablishedSsl): void;
 }
 
-/** A handshake that has not ended. */
+/** A handshake in progress. */
 interface Attempt {
   readonly raw: Socket;
-  /** Ends it with success. Returns false if it has ended before. */
+  /** Marks the handshake as finished. Returns false if it had already succeeded or failed. */
   done(): boolean;
   fail(reason: string): void;
-  /** `fail` frees it. */
+  /** The OpenSSL state, or null if there is none. `fail` frees it. */
   ssl: SslConnection | null;
 }
 
 /** Runs the server side of the TLS handshakes of one thread, a few per event loop iteration. */
 export class TlsHandshakes {
   private readonly deps: TlsHandshakesDeps;
-  /** The waiting handshakes. Each function starts one. */
+  /** The queued handshakes, each as the function that starts it. */
   private readonly queue = new Denque<() => void>();
-  /** Sockets whose handshakes have not ended. */
+  /** The sockets whose handshakes are not finished. */
   private readonly open = new Set<Socket>();
-  /** The contexts of the store's version `contextVersion`, by the mode of client authentication. */
+  /** The contexts for version `contextVersion` of the TLS store, keyed by client authentication mode. */
   private readonly contexts = new Map<string, ServerContext>();
   private contextVersion = 0;
 
@@ -75,12 +75,14 @@ export class TlsHandshakes {
     });
   }
 
-  /** Starts TLS by node:tls on a new, paused socket, and reports the outcome to `sink`. */
+  /** Starts a node:tls handshake on a new, paused socket, and reports the outcome to `sink`. */
   begin(raw: Socket, sink: TlsSink, authSetting: SettingName = 'tls-auth-clients'): void {
     this.enqueue(raw, sink, (attempt) => this.shakeByNode(attempt, sink, authSetting));
   }
 
-  /** Works like `begin` for a client of tls-port, which gets its TLS from `server` if that is possible. */
+  /**
+   * Like `begin`, for a client of tls-port. Uses OpenSSL directly through `server` if possible, and otherwise node:tls.
+   */
   beginClient(raw: Socket, server: SslServer, sink: ClientTlsSink): void {
     this.enqueue(raw, sink, (attempt) => {
       attempt.ssl = server.accept(this.deps.settings.text('tls-auth-clients'));
@@ -89,7 +91,10 @@ export class TlsHandshakes {
     });
   }
 
-  /** Watches a socket until its handshake has ended, and calls `shake` when that may begin. */
+  /**
+   * Watches a socket for errors and the handshake timeout, and queues `startHandshake` once the client's first bytes
+   * arrive.
+   */
   private enqueue(raw: Socket, sink: TlsSink, shake: (attempt: Attempt) => void): void {
     const { host, settings, log } = this.deps;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
@@ -140,7 +145,8 @@ export class TlsHandshakes {
   private shakeByOpenSsl({ raw, done, fail }: Attempt, ssl: SslConnection, sink: ClientTlsSink): void {
     const { host, settings } = this.deps;
     const onDone = (established: EstablishedSsl): void => {
-      // OpenSSL has checked the certificate by the mode in which the handshake began, which may have changed.
+      // Check the certificate requirement again: OpenSSL applied the tls-auth-clients value from the start of the
+      // handshake, which may have changed since.
       if (settings.text('tls-auth-clients') === 'yes' && !ssl.isCertified) fail('the client has no certificate');
       else if (!raw.destroyed && done()) sink.onEstablished(unreadSocket(raw), established);
     };
@@ -152,8 +158,8 @@ export class TlsHandshakes {
   }
 
   /**
-   * Starts queued handshakes for STARTS_MS. Node.js makes a handshake's first step in the next tick, so this continues
-   * in the one after it.
+   * Starts queued handshakes for up to STARTS_MS. Node.js runs a handshake's first step in the next tick, so the loop
+   * continues with `process.nextTick`, after that step.
    */
   private readonly startSome = (): void => {
     const { queue } = this;
@@ -195,8 +201,8 @@ export class TlsHandshakes {
   }
 
   /**
-   * Returns why the client's certificate is refused, or null. Node.js finishes handshakes even with invalid
-   * certificates.
+   * Returns the reason for rejecting the client's certificate, or null to accept the client. Node.js completes
+   * handshakes even with invalid certificates.
    */
   private refusalOf(socket: TLSSocket, mode: string): string | null {
     if (mode === 'no') return null;

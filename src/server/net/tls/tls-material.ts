@@ -1,7 +1,8 @@
 /**
- * Reads what the settings `tls-*` name: certificates, keys, versions, ciphers. Checks and texts are those of Redis.
+ * Reads and validates the TLS material given by the `tls-*` settings: certificates, keys, protocol versions and
+ * ciphers. The checks and error messages match Redis.
  *
- * The result is plain data, so that the thread that has read the files can hand it to all others (tls-store.ts).
+ * The result is plain data, so that the thread that read the files can share it with all other threads (tls-store.ts).
  */
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import type { SecureVersion } from 'node:tls';
@@ -30,7 +31,7 @@ export interface TlsMaterial {
 /** Thrown if the settings cannot be applied. The message is a line for the log. */
 export class TlsSettingsError extends Error {}
 
-/** The settings that `readTlsMaterial` reads, without tls-auth-clients, which each new connection reads. */
+/** The settings that `readTlsMaterial` reads, except tls-auth-clients, which is read for each new connection. */
 export const TLS_MATERIAL = [
   ...(['tls-cert-file', 'tls-key-file', 'tls-key-file-pass', 'tls-client-cert-file', 'tls-client-key-file'] as const),
   ...(['tls-client-key-file-pass', 'tls-dh-params-file', 'tls-ca-cert-file', 'tls-ca-cert-dir'] as const),
@@ -52,8 +53,8 @@ const DEFAULT_CIPHERS = 'DEFAULT';
 const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
 /**
- * Returns the settings that may ask for certificates. If only a feature's port has TLS, tls-auth-clients needs no
- * authority.
+ * Returns the names of the settings that may require client certificates. If only a feature's port uses TLS,
+ * tls-auth-clients is excluded, and so needs no CA.
  */
 function clientAuthSettings(settings: SettingsStore): SettingName[] {
   const ofPorts = authSettings(settings);
@@ -61,8 +62,8 @@ function clientAuthSettings(settings: SettingsStore): SettingName[] {
 }
 
 /**
- * Returns the options for a value of tls-auth-clients. A session that began without a certificate must not be resumed
- * where one is needed, so each mode has sessions of its own.
+ * Returns the TLS options for a value of tls-auth-clients. Each mode has its own session id context, because a session
+ * established without a certificate must not be resumed where one is required.
  */
 export function clientAuthOptions(mode: string) {
   return { requestCert: mode !== 'no', rejectUnauthorized: mode === 'yes', sessionIdContext: `skein ${mode}` };
@@ -78,7 +79,7 @@ export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
     throw new TlsSettingsError(
       `Either tls-ca-cert-file or tls-ca-cert-dir must be specified when ${asking} is enabled!`,
     );
-  // Without a list, Node.js would trust all public authorities.
+  // Pass an empty CA list rather than none, because Node.js would otherwise trust all public CAs.
   const shared: TlsMaterial = { ca: ca ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
   const server = withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
   if (settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '')
@@ -97,7 +98,7 @@ export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
 export function readClientMaterial(settings: SettingsStore): TlsMaterial {
   const shared = { ca: readAuthorities(settings) ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
   const hasOwn = settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '';
-  // A master need not ask its replicas for a certificate.
+  // A client certificate is optional, because a master need not request one from its replicas.
   if (!hasOwn && settings.text('tls-cert-file') === '') return withCiphers(settings, shared);
   const pair = hasOwn
     ? withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass')
@@ -116,14 +117,14 @@ function accepted(material: TlsMaterial, title: string): TlsMaterial {
 }
 
 /**
- * Returns true if the operator has chosen whom to trust. A directory counts even while it is empty, so that nobody is
- * trusted then.
+ * Returns true if the operator has configured trusted CAs. An empty CA directory also counts, in which case no CA is
+ * trusted.
  */
 export function namesAuthorities(settings: SettingsStore): boolean {
   return settings.text('tls-ca-cert-file') !== '' || settings.text('tls-ca-cert-dir') !== '';
 }
 
-/** Returns the certificates of the authorities, or null if the settings name none. */
+/** Returns the CA certificates, or null if none are configured. */
 function readAuthorities(settings: SettingsStore): string[] | null {
   if (!namesAuthorities(settings)) return null;
   const file = settings.path('tls-ca-cert-file');
@@ -156,7 +157,8 @@ function withKeyPair(
 ): TlsMaterial {
   const certTitle = 'Failed to load certificate:';
   const cert = readNamed(settings, certName, certTitle);
-  // The TLS library takes an empty text for none. A file is empty for a moment while it is renewed.
+  // Reject an empty file, which node:tls would treat as no certificate. A file is briefly empty while it is being
+  // renewed.
   if (cert === '') throw new TlsSettingsError(`${certTitle} ${settings.path(certName)}: the file is empty`);
   const withCert = accepted({ ...shared, cert }, `${certTitle} ${settings.path(certName)}`);
   const keyTitle = 'Failed to load private key:';
@@ -164,7 +166,8 @@ function withKeyPair(
   if (key === '') throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: the file is empty`);
   const passphrase = Buffer.from(settings.text(passName), 'latin1').toString('utf8');
   const both = accepted({ ...withCert, key, passphrase }, `${keyTitle} ${settings.path(keyName)}`);
-  // The TLS library takes keys of different kinds side by side, and then finds none for the certificate.
+  // Check explicitly that the key matches: node:tls accepts a key and a certificate of different types, and then finds
+  // no key for the certificate.
   if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
     throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: it does not belong to the certificate`);
   return both;
@@ -187,7 +190,7 @@ function versions(text: string): Pick<TlsMaterial, 'minVersion' | 'maxVersion' |
  * name in the list of the wrong version must enable nothing, and each list needs at least one valid name.
  */
 function withCiphers(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
-  // A leading space, which OpenSSL skips, keeps such a name in the list for TLS 1.2.
+  // Prefix TLS_* names with a space, which OpenSSL skips, so that Node.js leaves them in the TLS 1.2 list.
   const ciphers = (settings.text('tls-ciphers') || DEFAULT_CIPHERS).replace(/(^|:)(?=!?TLS_)/g, '$1 ');
   const withOld = accepted({ ...material, ciphers: `${DEFAULT_SUITES}:${ciphers}` }, 'Failed to configure ciphers');
   const names = (settings.text('tls-ciphersuites') || DEFAULT_SUITES).split(':').map((name) => name.trim());

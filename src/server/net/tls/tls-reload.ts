@@ -1,4 +1,4 @@
-/** The setting tls-auto-reload-interval: new connections get renewed certificates without a CONFIG SET. */
+/** Implements tls-auto-reload-interval: new connections use renewed certificates without a CONFIG SET. */
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,13 +19,16 @@ export interface TlsReloadDeps {
 }
 
 /**
- * Watches the files that the settings `tls-*` name. Files that cannot be used, such as a new certificate with the old
- * key, change nothing.
+ * Polls the files named by the `tls-*` settings, and reloads them when they change. If the files are invalid, such as a
+ * new certificate with the old key, the previous material stays in use.
  */
 export class TlsReload {
   private readonly deps: TlsReloadDeps;
   private checkedMs = Number.NEGATIVE_INFINITY;
-  /** The state of the files when they were last used. Checking them is costly, so it is done only after a change. */
+  /**
+   * The files' metadata at the last successful load. Validating the files is expensive, so it is done only when this
+   * changes.
+   */
   private usedStamp = '';
   private lastError = '';
 
@@ -52,11 +55,12 @@ export class TlsReload {
     }
   }
 
-  /** Throws TlsSettingsError. */
+  /** Reads the files and stores the material if it has changed. Throws TlsSettingsError. */
   private reload(): void {
     const { settings, store, log, clock } = this.deps;
     let epoch: number;
-    // A CONFIG SET on another thread may have stored newer material in the meantime, which must not be lost.
+    // Repeat if the settings changed meanwhile: a CONFIG SET on another thread may have stored newer material, which
+    // must not be lost.
     do {
       epoch = settings.epoch;
       const material = readTlsMaterial(settings);
@@ -66,7 +70,7 @@ export class TlsReload {
       store.put(material);
       log.line('notice', 'TLS certificates have been reloaded');
     } while (epoch !== settings.epoch);
-    // The links between nodes read their certificates after each change of the settings.
+    // Signal a settings change, which makes the links between nodes read their certificates again.
     settings.touch();
   }
 }
@@ -77,7 +81,7 @@ function checkDates({ cert }: TlsMaterial, nowMs: number): void {
     throw new TlsSettingsError(`The new certificate is valid from ${validFrom} to ${validTo}`);
 }
 
-/** Returns a text that changes whenever one of the files does, also behind a symbolic link. */
+/** Returns a string that changes whenever one of the TLS files changes, following symbolic links. */
 function filesStamp(settings: SettingsStore): string {
   const paths = TLS_MATERIAL.filter((name) => settingByName(name)?.namesFile).map((name) => settings.path(name));
   return paths.map((path) => (path === '' ? '' : stampOf(path, true))).join();
@@ -91,7 +95,7 @@ function stampOf(path: string, entersDirectory: boolean): string {
       .map((name) => `${name} ${stampOf(join(path, name), false)}`)
       .join();
   } catch (error) {
-    // Reading the file reports the error.
+    // Use the error as the stamp. It is reported when the file is read.
     return (error as Error).message;
   }
 }

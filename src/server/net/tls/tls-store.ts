@@ -1,8 +1,8 @@
 /**
- * What all threads use for TLS, in shared memory: the thread that configures TLS has read the files, and the others
- * take the same bytes. The keys of session tickets are among them, so a client can resume its session on any worker.
- * Each change has new keys, because a session also stands for the certificate of its client, which the new settings may
- * refuse.
+ * Stores the TLS material in shared memory: the thread that configures TLS reads the files, and all other threads use
+ * the same bytes. The session ticket keys are included, so a client can resume its session on any worker. Each change
+ * generates new ticket keys, because a session also vouches for its client's certificate, which the new settings may
+ * reject.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -12,7 +12,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import { SSL_TICKET_KEY_BYTES } from '../../../env/ssl-context.ts';
 import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 
-/** The list of all public authorities has 250 KB. */
+/** The capacity of the store. For comparison, a bundle of all public CAs takes 250 KB. */
 const BYTES = 4 << 20;
 const TICKET_KEY_BYTES = 48;
 
@@ -52,12 +52,12 @@ export class TlsStore {
   }
 }
 
-/** What CONFIG SET answers when the settings `tls-*` cannot be applied. The log says why. */
+/** The CONFIG SET error for `tls-*` settings that cannot be applied. The reason is written to the log. */
 export const TLS_REFUSED = 'Unable to update TLS configuration. Check server logs.';
 
 /**
- * Applies the settings `tls-*` to new connections. Returns null, or a line for the log, in which case nothing has
- * changed.
+ * Applies the `tls-*` settings to new connections. Returns null on success, or an error message for the log, in which
+ * case nothing has changed.
  */
 export function updateTls(settings: SettingsStore, store: TlsStore): string | null {
   try {

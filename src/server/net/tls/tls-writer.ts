@@ -1,10 +1,10 @@
 /**
- * Writes to one TLS connection. A write encrypts its bytes at once, so their buffer may be reused; but Node.js allows
- * one write at a time, and ends it in the next event loop iteration. What comes meanwhile waits here, and leaves
- * together.
+ * Writes to one node:tls connection. A write encrypts its bytes synchronously, so the caller's buffer may be reused.
+ * But Node.js allows only one write at a time, and completes it in the next event loop iteration. Output produced
+ * meanwhile is queued here, and written together.
  *
- * Unlike SocketWriter, this uses Node's stream: beside the encryption it costs little, and it learns of every failed
- * write.
+ * Unlike SocketWriter, this class uses Node's stream API, whose cost is small compared with encryption and which
+ * reports every failed write.
  */
 import type { Socket } from 'node:net';
 import { setImmediate } from '../../../env/real-time.ts';
@@ -12,14 +12,17 @@ import { type WriteHandle, writeHandleBelow } from '../node-internals/write-requ
 import { SocketWriter } from '../socket-writer.ts';
 
 /**
- * Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other
- * connections.
+ * The maximum number of bytes per write. Node.js passes at most ten 16 KB records to the kernel at once; more would
+ * stay in memory in encrypted form, and stall other connections.
  */
 const PASS_BYTES = 128 * 1024;
 
-/** Encrypts at most PASS_BYTES at a time. Bytes that wait may be kept by reference, so heed the result of `write`. */
+/**
+ * Encrypts at most PASS_BYTES at a time. Queued bytes may be retained by reference, so the caller must check the result
+ * of `write` before reusing its buffer.
+ */
 export class TlsWriter extends SocketWriter {
-  /** The handle of the underlying TCP socket, whose queue shows what the kernel has not taken. */
+  /** The handle of the underlying TCP socket, whose write queue shows how many bytes the kernel has not accepted. */
   private readonly below: WriteHandle | null;
   private isWriting = false;
   private writes = 0;
@@ -55,7 +58,7 @@ export class TlsWriter extends SocketWriter {
     this.pendingBytes += bytes.length;
   }
 
-  /** Called when a write has ended. If it has failed, the stream destroys the socket. */
+  /** Called when a write has completed. If it failed, the stream destroys the socket. */
   private readonly completed = (): void => {
     const before = this.pendingBytes;
     this.isWriting = false;
@@ -72,9 +75,9 @@ export class TlsWriter extends SocketWriter {
   };
 
   /**
-   * Destroys the socket if a write is lost. If a client has closed its side and then resets the connection, Node.js may
-   * never end a write. A write that the kernel has taken ends in the next event loop iteration, so one that lasts for a
-   * second is lost.
+   * Destroys the socket if a write is stuck. If a client half-closes and then resets the connection, Node.js may never
+   * complete a write. A write that the kernel has accepted normally completes in the next event loop iteration, so one
+   * that is still pending after a second is lost.
    */
   override sweep(): void {
     const isLost = this.isWriting && this.writes === this.writesAtSweep && this.below?.writeQueueSize === 0;
@@ -83,8 +86,8 @@ export class TlsWriter extends SocketWriter {
   }
 
   /**
-   * Tells the client that the connection ends here: otherwise it could not tell the end from an attack that cuts it
-   * off.
+   * Closes the connection gracefully with close_notify, so that the client can distinguish the close from a truncation
+   * attack.
    */
   override end(): void {
     this.isEnding = true;
@@ -92,8 +95,9 @@ export class TlsWriter extends SocketWriter {
   }
 
   /**
-   * Destroys the socket without sending the waiting output. A write that the kernel has taken ends before the next
-   * immediate, and close_notify can only be sent after that (`notifyOnDestroy`).
+   * Destroys the socket without sending the queued output. If a write is in progress, waits for the next immediate: a
+   * write that the kernel has accepted completes by then, and close_notify can be sent only afterwards
+   * (`notifyOnDestroy`).
    */
   abort(): void {
     this.isAborted = true;

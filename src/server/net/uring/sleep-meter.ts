@@ -1,9 +1,10 @@
 /**
- * Measures idle time that the event loop reports as active. A completion of the ring interrupts epoll_wait with EINTR,
- * and libuv then omits that wait from its idle time. Uncorrected, a worker with 100 requests a second looks saturated.
+ * Measures idle time that the event loop misreports as active. An io_uring completion interrupts epoll_wait with EINTR,
+ * and libuv then omits that wait from its idle time. Without this correction, a worker with 100 requests per second
+ * looks saturated.
  *
- * The result is an estimate: Linux may book CPU time one scheduler tick late, and a blocking call in another callback
- * of the same period counts as idle.
+ * The result is an estimate: Linux may account CPU time one scheduler tick late, and a blocking call in another
+ * callback of the same period counts as idle.
  */
 import { performance } from 'node:perf_hooks';
 
@@ -13,22 +14,28 @@ function activeOffCpuMs(): number {
   return performance.eventLoopUtilization().active - (user + system) / 1000;
 }
 
-/** Covers the periods in which a transport has left the waiting to the event loop. */
+/**
+ * Accumulates the misreported idle time over the periods in which the thread waits in the event loop instead of in
+ * io_uring.
+ */
 export class SleepMeter {
   private missedMs = 0;
   private baselineMs = activeOffCpuMs();
 
-  /** Begins a period. */
+  /** Begins a measurement period, when the thread returns to the event loop to wait. */
   sleep(): void {
     this.baselineMs = activeOffCpuMs();
   }
 
-  /** Ends a period, because the ring has woken the event loop. */
+  /** Ends the period, when an io_uring completion has woken the event loop. */
   wake(): void {
     this.missedMs += Math.max(activeOffCpuMs() - this.baselineMs, 0);
   }
 
-  /** Returns the total missed idle time. It restarts the period, so later corrections concern only later time. */
+  /**
+   * Returns the total misreported idle time in ms. Also restarts the current period, so that later corrections cover
+   * only time after this call.
+   */
   read(): number {
     this.sleep();
     return this.missedMs;

@@ -1,31 +1,38 @@
 /**
- * The operations of a worker's sockets on its io_uring, and their completions.
+ * Submits the operations of a worker's sockets to its io_uring, and handles their completions. An *arrival* is a read
+ * completion that has not been delivered yet.
  *
- *   send ──► copy in `output` ──► submit ──► completion ──► the rest, if there is one, goes to Node.js
+ *   send ──► copy in `output` ──► submit ──► completion ──► any unsent remainder goes to Node.js
  *   read ─────────────────────────► submit ──► completion ──► arrivals ──► deliver ──► the socket's connection
  *
- * Any code may call `submit`, also in the middle of a command, because it runs no command. Only `deliver` does.
+ * Any code may call `submit`, even in the middle of a command, because `submit` runs no commands. Only `deliver` does.
  *
- * Invariant 1: after `submit` no send is under way, so `output` is free.
- * Invariant 2: a slot has one socket until the last completion of that socket is handled. So no socket gets the bytes
- *              of another.
- * Invariant 3: each buffer of the ring is free, or belongs to an arrival.
+ * Invariant 1: after `submit` no send is in flight, so `output` is free.
+ * Invariant 2: a slot stays assigned to its socket until that socket's last completion is handled. So no socket
+ * receives another socket's bytes.
+ * Invariant 3: each receive buffer of the ring is either free or owned by an arrival.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import { type IoUring, RECEIVE_BUFFER_BYTES } from '../../../env/io-uring.ts';
 import type { ReadBuffer } from '../socket-adoption.ts';
 import type { UringSocket } from './uring-socket.ts';
 
-/** The low bits of a tag; the others are the slot. */
+/**
+ * The operation codes, stored in the low bits of a submission's tag (user_data). The remaining bits are the socket's
+ * slot.
+ */
 export const OPERATION = { send: 0, receive: 1, awaitInput: 2, cancel: 3, timer: 4, eventLoop: 5 } as const;
 const OPERATION_BITS = 3;
 const OPERATION_MASK = 7;
 
-/** Copying a longer reply costs more than the system call that it saves. */
+/**
+ * The maximum size of a send through io_uring. Copying a longer reply would cost more than the system call that it
+ * saves.
+ */
 export const MAX_QUEUED_SEND_BYTES = 32 * 1024;
 const OUTPUT_BYTES = 128 * 1024;
 
-/** The words of an arrival. */
+/** The field offsets of an arrival in the `arrivals` array. */
 const TAG = 0;
 const RESULT = 1;
 const BUFFER = 2;
@@ -35,15 +42,18 @@ const ARRIVAL_WORDS = 4;
 export interface UringQueueEvents {
   /** Called when there is something to submit or to deliver. */
   onWork(): void;
-  /** See Transport. */
+  /** See Transport.yieldToLoop. */
   yieldToLoop(): void;
-  /** Called before a socket gets input that may have arrived after `deliver` began. */
+  /** Called before a socket receives input that may have arrived after `deliver` began. */
   onLaterInput(): void;
   /** Called when an operation of `awaitTime` or `awaitEventLoop` has completed. */
   onOwnCompletion(operation: number): void;
 }
 
-/** One worker's queue. Operations are only collected until `submit`; a socket is known by its slot. */
+/**
+ * One worker's io_uring operation queue. Operations are only queued until `submit` is called. Sockets are identified by
+ * their slot, an index into `sockets`.
+ */
 export class UringQueue {
   /** `readDirectly` reads into this buffer, from `readStart` on. */
   readonly readBuffer: Buffer;
@@ -59,7 +69,7 @@ export class UringQueue {
   private readonly outputAddress: number;
   private readonly views = new LastView();
   private outputEnd = 0;
-  /** The number of sends that are queued or under way. */
+  /** The number of sends that are queued or in flight. */
   sends = 0;
   /** The number of calls of `deliver`. It wraps around. */
   deliveries = 0;
@@ -68,7 +78,7 @@ export class UringQueue {
   private arrivals = new Int32Array(256 * ARRIVAL_WORDS);
   private first = 0;
   private end = 0;
-  /** The sockets that have kept an arrival. */
+  /** The sockets that have stashed an arrival (see `stashArrivals`), which the next `deliver` must process. */
   private readonly behind = new Set<UringSocket>();
 
   constructor(ring: IoUring, { whole, capacity }: ReadBuffer, events: UringQueueEvents) {
@@ -81,7 +91,7 @@ export class UringQueue {
     this.readCapacity = BigInt(capacity.length);
   }
 
-  /** Returns the slot of a new socket. */
+  /** Registers a new socket, and returns its slot. */
   add(socket: UringSocket): number {
     const slot = this.freeSlots.pop() ?? this.sockets.length;
     this.sockets[slot] = socket;
@@ -100,12 +110,12 @@ export class UringQueue {
 
   // ---- operations
 
-  /** Ensures that one operation with `bytes` of output can be queued. It may submit, which may close sockets. */
+  /** Ensures capacity to queue one operation with `bytes` of output. May call `submit`, which may close sockets. */
   makeRoom(bytes: number): void {
     while (this.ring.isFull || this.outputEnd + bytes > OUTPUT_BYTES) this.submit();
   }
 
-  /** Queues a send of a copy of buf[start, end), after `makeRoom`. */
+  /** Queues a send of a copy of buf[start, end). Call `ensureCapacity` first. */
   send(socket: UringSocket, buf: Buffer, start: number, end: number): void {
     const at = this.outputEnd;
     const length = end - start;
@@ -117,7 +127,7 @@ export class UringQueue {
     if (this.sends++ === 0) this.events.onWork();
   }
 
-  /** Queues OPERATION.receive or OPERATION.awaitInput, after `makeRoom`. */
+  /** Queues OPERATION.receive or OPERATION.awaitInput. Call `ensureCapacity` first. */
   read({ slot, fd, receivesOnce }: UringSocket, operation: number): void {
     if (operation === OPERATION.receive) this.ring.receive((slot << OPERATION_BITS) | operation, fd, receivesOnce);
     else this.ring.awaitInput((slot << OPERATION_BITS) | operation, fd);
@@ -125,8 +135,8 @@ export class UringQueue {
   }
 
   /**
-   * Reads what has arrived at a socket. Returns the number of bytes, 0 at its end, or -1 if there are none or it has
-   * failed.
+   * Reads available bytes from a socket into `readBuffer`, bypassing io_uring. Returns their number, 0 at EOF, or -1 if
+   * no bytes are available or the read failed.
    */
   readDirectly(fd: number): number {
     this.events.onLaterInput();
@@ -144,7 +154,10 @@ export class UringQueue {
     this.ring.awaitTime(OPERATION.timer, micros);
   }
 
-  /** Completes when the event loop, whose descriptor is `fd`, has events. Its slot is 0. */
+  /**
+   * Queues a poll that completes when the Node.js event loop, whose descriptor is `fd`, has events. The operation uses
+   * slot 0.
+   */
   awaitEventLoop(fd: number): void {
     this.makeRoom(0);
     this.ring.awaitInput(OPERATION.eventLoop, fd);
@@ -153,14 +166,15 @@ export class UringQueue {
   // ---- completions
 
   /**
-   * Starts the queued operations, and notes what has completed. With `waits`, it blocks until something else than a
-   * send has.
+   * Submits the queued operations, and collects the completions. If `waits` is set, blocks until an operation other
+   * than a send has completed.
    */
   submit(waits = false): void {
     if (waits || this.ring.hasWork) this.ring.enter(waits ? this.sends + 1 : 0);
     else if (!this.ring.hasCompletions) return;
     this.takeCompletions();
-    // Completions for which the ring had no room come with further calls.
+    // Completions that overflowed the completion queue are returned by further calls, so repeat until all sends have
+    // completed.
     while (this.sends > 0) {
       this.ring.enter(0);
       this.takeCompletions();
@@ -210,8 +224,8 @@ export class UringQueue {
   }
 
   /**
-   * Returns true if the arrival at `at` is of the same receive, and ends where `buffer` begins. The two are then passed
-   * on as one.
+   * Returns true if the arrival at `at` belongs to the same multishot receive, and its bytes end exactly where `buffer`
+   * begins. The two completions are then merged into one arrival.
    */
   private continuesAt(at: number, tag: number, buffer: number): boolean {
     const { arrivals } = this;
@@ -230,7 +244,9 @@ export class UringQueue {
     return this.first < this.end || this.behind.size > 0;
   }
 
-  /** Shows the arrivals to their connections before any of them runs, if there are several. */
+  /**
+   * If there are several arrivals, lets their connections preview them (ByteSink.lookAhead) before any command runs.
+   */
   announce(): void {
     const { arrivals, first, end } = this;
     if (end - first < 2 * ARRIVAL_WORDS) return;
@@ -243,8 +259,8 @@ export class UringQueue {
   }
 
   /**
-   * Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next
-   * call.
+   * Delivers the current arrivals to their connections, which run the commands. Arrivals added meanwhile wait for the
+   * next call.
    */
   deliver(): void {
     const { end } = this;
@@ -270,8 +286,8 @@ export class UringQueue {
   }
 
   /**
-   * Has the sockets keep all arrivals, for code that needs input now but must run no commands of other clients. See
-   * `submit` for `waits`.
+   * Stashes all arrivals in their sockets without delivering them. Used by code that needs a socket's input now but
+   * must not run other clients' commands. See `submit` for `waits`.
    */
   keepArrivals(waits = false): void {
     this.events.onLaterInput();
@@ -286,7 +302,10 @@ export class UringQueue {
     }
   }
 
-  /** Frees the buffers of `bytes` bytes that begin with buffer `first`, unless that is -1. */
+  /**
+   * Returns to the ring the consecutive receive buffers that hold `bytes` bytes, starting at buffer `first`. Does
+   * nothing if `first` is -1.
+   */
   private giveBack(first: number, bytes: number): void {
     if (first < 0) return;
     for (let i = 0; i * RECEIVE_BUFFER_BYTES < bytes; i++) this.ring.giveBack(first + i);

@@ -1,17 +1,18 @@
 /**
- * A client's socket on io_uring. Node.js still owns its descriptor, and writes what the kernel does not take at once.
+ * A client socket served through io_uring. Node.js still owns its descriptor, and writes the bytes that the kernel does
+ * not accept immediately. How input is read depends on the traffic:
  *
- *   short requests   one receive completes again and again, into the ring's small buffers
- *   long requests    the ring only reports that there is input, which is then read into the worker's large buffer
- *   several a turn   the same. Clients such as ioredis write each command by itself, without waiting for replies. A
- *                    receive would complete for each of them, and each completion would get a send of its own
+ *   short requests    one multishot receive completes repeatedly, into the ring's small buffers
+ *   long requests     a poll only reports that input is available, which is then read into the worker's large buffer
+ *   several per turn  the same. Clients such as ioredis write each command separately, without waiting for replies. A
+ *                     receive would complete once per command, and each completion would cause a separate send
  *
- * Invariant 1: no operation is queued for a descriptor that is closed or has moved, because its number is used again at
- *              once.
- * Invariant 2: at most one send is queued. If the kernel took only a part of one, the next would leave a gap in the
- *              stream.
- * Invariant 3: bytes reach the sink in their order. `kept` comes before all others, and the socket is read directly
- *              only while no receive runs.
+ * Invariant 1: no operation is queued for a descriptor that was closed or has moved, because its number is reused
+ * immediately.
+ * Invariant 2: at most one send is queued. If the kernel accepted only part of one send, the next would leave a gap in
+ * the byte stream.
+ * Invariant 3: bytes reach the sink in order. `stashed` precedes all other input, and the socket is read directly only
+ * while no receive is active.
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
@@ -25,17 +26,23 @@ import { MAX_QUEUED_SEND_BYTES, OPERATION, type UringQueue } from './uring-queue
 
 const { ENOBUFS, ECANCELED } = constants.errno;
 const NONE = -1;
-/** From this many bytes at once, one more system call costs less than a completion for each small buffer. */
+/**
+ * Input of at least this size switches the socket to direct reads, because one extra system call costs less than a
+ * completion per small buffer.
+ */
 const LONG_INPUT_BYTES = 2 * RECEIVE_BUFFER_BYTES;
-/** After this many short reads in a row, a socket goes back to the ring's buffers. */
+/** After this many consecutive short reads, a socket switches back from direct reads to the ring's buffers. */
 const SHORT_READS = 8;
 /** The number of direct reads after a turn with several completions. Then the socket tries the ring's buffers again. */
 const COALESCED_READS = 256;
 
-/** Takes a slot of the queue, and passes its input to `sink`. Only the thread of that queue may use it. */
+/**
+ * A ClientSocket that occupies a slot in a UringQueue, and passes its input to `sink`. Only the queue's thread may use
+ * it.
+ */
 export class UringSocket extends ClientSocket {
   readonly fd: number;
-  /** Its index in the queue, which stays taken until its last operation has completed. */
+  /** The socket's index in the queue, which stays reserved until the socket's last operation has completed. */
   readonly slot: number;
   sink: ByteSink | null = null;
   /** The queued send, as a range of the queue's output. */
@@ -50,15 +57,18 @@ export class UringSocket extends ClientSocket {
   private hasEnded = false;
   private isDetached = false;
   private directReadsLeft = 0;
-  /** UringQueue.deliveries at the last completion that has brought bytes. */
+  /** The value of UringQueue.deliveries at the last completion that delivered bytes. */
   private lastDelivery = -1;
-  /** True if the running receive has brought bytes. */
+  /** True if the active receive operation has delivered bytes. */
   private hasReceived = false;
-  /** The result of a receive that ended the input after the kept bytes, or null. */
+  /** The result (0 or a negated errno) of a stashed completion that ends the input after the stashed bytes, or null. */
   private keptEnd: number | null = null;
-  /** Some kernels never report the end of a Unix socket to a receive that goes on, if it comes together with bytes. */
+  /**
+   * True for Unix sockets, which use single-shot receives: some kernels never report EOF to a multishot receive on a
+   * Unix socket if the EOF arrives together with data.
+   */
   readonly receivesOnce: boolean;
-  /** Input that arrived when it could not be passed on. It is never more than the ring's buffers hold. */
+  /** Input that arrived while it could not be delivered. It never exceeds the total size of the ring's buffers. */
   private readonly kept: Buffer[] = [];
 
   constructor(socket: Socket, queue: UringQueue) {
@@ -67,7 +77,7 @@ export class UringSocket extends ClientSocket {
     this.fd = socketFd(socket);
     this.receivesOnce = socket.remoteFamily === undefined;
     this.slot = queue.add(this);
-    // Node.js and the writer destroy the socket, too.
+    // Hook into the socket's destruction, because Node.js and the writer may also destroy the socket directly.
     beforeDestroy(socket, () => {
       this.detach();
       queue.yieldToLoop();
@@ -84,9 +94,13 @@ export class UringSocket extends ClientSocket {
     if (this.sendEnd !== 0) this.queue.submit();
   }
 
-  /** Queues a send, unless Node.js has to do it. Returns true if it is queued or no longer needed. */
+  /**
+   * Queues a send on the ring. Returns true if it was queued or is unnecessary, and false if the caller must write
+   * through Node.js.
+   */
   trySend(buf: Buffer, start: number, end: number): boolean {
-    // What was written to other clients before stays in front of a long write.
+    // Submit first if this socket already has a send queued, or before a long write, so that it does not overtake
+    // earlier replies to other clients.
     if (this.sendEnd !== 0 || end - start > MAX_QUEUED_SEND_BYTES) this.queue.submit();
     if (end - start > MAX_QUEUED_SEND_BYTES || this.writer!.pendingBytes > 0) return false;
     this.queue.makeRoom(end - start);
@@ -95,14 +109,17 @@ export class UringSocket extends ClientSocket {
   }
 
   /**
-   * Takes the bytes of a send that the kernel has not taken. If the send has failed, Node.js meets the error again and
+   * Writes the remainder of a partial send through Node.js. If the send failed, Node.js encounters the same error and
    * closes the socket.
    */
   sendRest(rest: Buffer): void {
     this.writer!.writeByNode(rest, 0, rest.length);
   }
 
-  /** Node.js begins to watch a full socket only in its next iteration. */
+  /**
+   * Yields to the event loop after a write stayed pending, because Node.js starts polling a full socket only in its
+   * next iteration.
+   */
   recordPendingWrite(): void {
     this.queue.yieldToLoop();
   }
@@ -115,8 +132,8 @@ export class UringSocket extends ClientSocket {
   }
 
   /**
-   * Handles a completion of the operation that waits for input. A positive result of a receive counts the bytes at
-   * buf[start].
+   * Handles a completion of the socket's receive or poll operation. For a receive, a positive `result` is the number of
+   * bytes at buf[start].
    */
   onInput(operation: number, result: number, isLast: boolean, buf: Buffer, start: number): void {
     if (isLast) this.recordLastCompletion();
@@ -127,7 +144,8 @@ export class UringSocket extends ClientSocket {
       if (result >= LONG_INPUT_BYTES) this.directReadsLeft = SHORT_READS;
       else if (this.lastDelivery === this.queue.deliveries) this.directReadsLeft = COALESCED_READS;
       this.lastDelivery = this.queue.deliveries;
-      // Most pauses end before the client sends more, and cost nothing if the receive goes on.
+      // Cancel the receive only if the socket was already paused, or switches to direct reads. Most pauses end before
+      // the client sends more, and cost nothing if the receive stays active.
       const mustStop = this.isPaused || this.directReadsLeft > 0;
       this.isPaused = !this.sink!.onBytes(buf, start, start + result, start);
       if (mustStop) this.cancel();
@@ -136,7 +154,9 @@ export class UringSocket extends ClientSocket {
     if (this.reading === NONE) this.continueReading();
   }
 
-  /** Keeps a completion that cannot be handled now. `bytes` are those that it has brought. */
+  /**
+   * Stashes a completion that cannot be handled now, and cancels further reading. `bytes` is the received data, if any.
+   */
   keep(result: number, bytes: Buffer | null, isLast: boolean): void {
     if (isLast) this.recordLastCompletion();
     if (bytes !== null) this.kept.push(Buffer.from(bytes));
@@ -144,7 +164,7 @@ export class UringSocket extends ClientSocket {
     this.cancel();
   }
 
-  /** Passes on what `keep` has kept, and reads again. */
+  /** Delivers the input that `stash` has stored, and resumes reading. */
   catchUp(): void {
     this.passKept();
     if (this.keptEnd !== null && !this.isDetached) this.end(this.keptEnd);
@@ -162,7 +182,7 @@ export class UringSocket extends ClientSocket {
     if (this.isPaused) return;
     const { queue } = this;
     const bytes = queue.readDirectly(this.fd);
-    // After a failure the next receive finds out what is wrong.
+    // After a failed read, switch back to a receive, which reports the actual error.
     if (bytes < 0) this.directReadsLeft = 0;
     if (bytes === 0) this.end(0);
     if (bytes <= 0) return;
@@ -171,8 +191,8 @@ export class UringSocket extends ClientSocket {
   }
 
   /**
-   * Handles the end of the input: `result` is 0, or a negated errno. The sink hears of an error at once, or a blocked
-   * client would be served.
+   * Handles the end of the input: `result` is 0 for EOF, or a negated errno. On an error the sink is closed
+   * immediately, or a blocked client could still be served an element.
    */
   private end(result: number): void {
     if (this.hasEnded) return;
@@ -182,7 +202,10 @@ export class UringSocket extends ClientSocket {
     this.destroy();
   }
 
-  /** A receive that goes on misses a reset which comes together with bytes. A new one meets it. */
+  /**
+   * Restarts the receive. A multishot receive misses a connection reset that arrives together with data, but a new
+   * receive reports it.
+   */
   override checkForEnd(): void {
     if (this.hasReceived) this.cancel();
   }
@@ -219,7 +242,7 @@ export class UringSocket extends ClientSocket {
     return end;
   }
 
-  // ---- end
+  // ---- closing
 
   override release(): ReleasedSocket {
     this.cancel();
@@ -231,8 +254,8 @@ export class UringSocket extends ClientSocket {
   }
 
   /**
-   * Starts everything that is queued for the descriptor. The kernel closes the connection only when its receive is
-   * cancelled.
+   * Cancels reading and submits everything queued for the descriptor, before it is closed or moved. The kernel closes
+   * the connection only once its receive is cancelled.
    */
   private detach(): void {
     if (this.isDetached) return;
@@ -243,7 +266,10 @@ export class UringSocket extends ClientSocket {
   }
 }
 
-/** Queues short writes. They count as taken by the kernel, which nearly always comes true. */
+/**
+ * Queues short writes on the ring. They optimistically count as accepted by the kernel, which is almost always what
+ * happens.
+ */
 class UringWriter extends SocketWriter {
   private readonly owner: UringSocket;
 
@@ -256,7 +282,7 @@ class UringWriter extends SocketWriter {
     return this.owner.trySend(buf, start, end) || this.writeByNode(buf, start, end);
   }
 
-  /** Works like `write`, without the ring. */
+  /** Like `write`, but through Node.js instead of io_uring. */
   writeByNode(buf: Buffer, start: number, end: number): boolean {
     const isReusable = super.write(buf, start, end);
     if (this.pendingBytes > 0) this.owner.recordPendingWrite();

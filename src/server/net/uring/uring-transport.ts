@@ -1,15 +1,17 @@
 /**
- * Serves the sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all
- * replies, with few system calls. Those of node:tls stay with Node.js.
+ * Serves a worker's sockets through io_uring: each turn collects the input of all sockets, runs it, and sends all
+ * replies, with few system calls. node:tls sockets are left to the Node.js transport.
  *
- * The thread has two things to wait in, the ring and the event loop of Node.js. Each watches the other:
+ * The thread can wait either in io_uring or in the Node.js event loop, and each also watches the other:
  *
- *   few requests    it sleeps in the event loop; the ring signals an eventfd there ──► visit: one turn
- *   many requests   it *stays*: it waits in the ring, which also watches the event loop's descriptor ──► visit: turn after turn
+ *   low load   it sleeps in the event loop, which the ring wakes through an eventfd ──► poll cycle: one turn
+ *   high load  it waits in the ring, which also polls the event loop's descriptor ──► poll cycle: turn after turn
  *
- * A visit ends when the event loop has work, and at the latest after a millisecond, for timers and promises.
+ * A poll cycle (`runPollCycle`) ends when the event loop has work, and after one millisecond at the latest, so that
+ * timers and promises can run.
  *
- * Invariant: outside a visit, either the next one is scheduled, or the ring has no work and will signal when it has.
+ * Invariant: outside a poll cycle, either the next cycle is scheduled, or the ring has no work and will signal when it
+ * has.
  */
 
 import net, { type Socket } from 'node:net';
@@ -22,10 +24,13 @@ import { SleepMeter } from './sleep-meter.ts';
 import { OPERATION, UringQueue } from './uring-queue.ts';
 import { UringSocket } from './uring-socket.ts';
 
-/** The thread stays while requests come within this time of each other. */
+/** The thread keeps waiting in the ring as long as requests arrive within this time of each other. */
 const STAY_MS = 1;
 
-/** One worker's Transport, with a ring of its own. The constructor throws NoUringError if io_uring cannot be used. */
+/**
+ * The io_uring Transport of one worker, with its own ring. The constructor throws NoUringError if io_uring cannot be
+ * used.
+ */
 export class UringTransport implements Transport {
   readonly name = 'uring';
   waits = 0;
@@ -39,7 +44,7 @@ export class UringTransport implements Transport {
   private readonly tasks = new TurnTasks();
   private readonly sleepMeter = new SleepMeter();
   private waitedInRingMs = 0;
-  /** True during a visit, and while one is scheduled. */
+  /** True during a poll cycle, and while one is scheduled. */
   private isAwake = false;
   private isVisiting = false;
   private stays = false;
@@ -50,7 +55,7 @@ export class UringTransport implements Transport {
   private hadInput = false;
   private sleepsSinceMs = Number.NEGATIVE_INFINITY;
 
-  /** `ofNode` gets the sockets of node:tls. Throws NoUringError. */
+  /** `nodeTransport` serves the node:tls sockets. Throws NoUringError. */
   constructor(host: Host, ofNode: Transport) {
     this.host = host;
     this.ofNode = ofNode;
@@ -64,7 +69,10 @@ export class UringTransport implements Transport {
     this.signal = this.listenForSignals();
   }
 
-  /** Node.js watches no eventfd. So it gets a pipe, whose descriptor is then made to stand for one. */
+  /**
+   * Registers an eventfd with the event loop, through which the ring wakes this thread. Node.js cannot watch an
+   * eventfd, so it is given a pipe, whose descriptor is then replaced by an eventfd.
+   */
   private listenForSignals(): Socket {
     const { ring } = this;
     const fd = ring.system.openPipe();
@@ -114,7 +122,7 @@ export class UringTransport implements Transport {
     this.ring.close();
   }
 
-  // ---- visits
+  // ---- poll cycles
 
   private scheduleVisit(): void {
     if (this.isAwake) return;
@@ -153,7 +161,7 @@ export class UringTransport implements Transport {
     this.sleepsSinceMs = this.host.clock.uptimeMs();
     if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty)
       return this.sleepMeter.sleep();
-    // Input that comes this fast is worth waiting for.
+    // If input has already arrived again, the load is high enough to wait in the ring.
     this.stays = this.queue.hasArrivals;
     this.scheduleVisit();
   };
@@ -161,8 +169,8 @@ export class UringTransport implements Transport {
   private turn(): void {
     const { queue } = this;
     if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
-    // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as
-    // time spent waiting.
+    // A single reply is submitted by the same system call that waits for the next request. Several sends are submitted
+    // separately, because their time would otherwise count as waiting.
     if (queue.sends > 1 || !this.mayWait || this.ring.hasCompletions) queue.submit();
     if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {
@@ -179,7 +187,7 @@ export class UringTransport implements Transport {
     return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.isEmpty;
   }
 
-  /** Starts the two operations that end a visit. */
+  /** Queues the two operations that end a poll cycle: the timer, and the poll on the event loop's descriptor. */
   private watchOthers(): void {
     if (!this.hasTimer) {
       this.hasTimer = true;

@@ -1,7 +1,7 @@
 /**
- * Runs the records of Skein's own journals. They are effects of commands that succeeded, so one that fails means a bug,
- * and later records would change something else. A start is refused then. (Records of a Redis server may fail, see
- * redis-records.ts.)
+ * Applies the records of Skein's own journals. These records are the effects of commands that succeeded, so a record
+ * that fails indicates a bug, and later records would be applied to the wrong state. Startup is aborted in that case.
+ * (Records written by a Redis server may legitimately fail, see redis-records.ts.)
  */
 
 import { dirname } from 'node:path';
@@ -38,9 +38,9 @@ export class JournalRecords {
   }
 
   /**
-   * Runs the record that begins at `offset` of the file `path`. Returns false if the latch is busy or the server's
-   * state has changed; then it must be called again. Throws BadRecordError if the record fails. It has changed nothing,
-   * unless the `cause` is a HalfAppliedError.
+   * Applies the record that starts at `offset` in the file `path`. Returns false if the latch is busy or the server's
+   * state has changed; the caller must then retry. Throws BadRecordError if the record fails. A failed record has
+   * changed no data, unless the error's `cause` is a HalfAppliedError.
    */
   apply(db: number, args: Args, path: string, offset: number): boolean {
     const { executor, applier, reply } = this;

@@ -1,6 +1,7 @@
 /**
- * Setting key-load-delay: slows down loading. The delays of loaded keys are added up and waited for by a timer between
- * slices, so the event loop keeps running. A lower setting also reduces the delay that is still due.
+ * Implements the key-load-delay setting, which slows down loading. The delays of the loaded keys are accumulated and
+ * then waited for with a timer between time slices, so the event loop keeps running. Lowering the setting also reduces
+ * the delay that has already accumulated.
  */
 const MICROS_PER_MS = 1000;
 /** The longest single wait. It is short because the setting may change. */
@@ -20,7 +21,7 @@ export class LoadDelay {
     this.setting = setting;
   }
 
-  /** Ends the wait, if there is one, and reads the setting. */
+  /** Starts a time slice: deducts the time just waited from the accumulated delay, and reads the setting again. */
   beginSlice(nowMs: number): void {
     const micros = this.setting();
     const perKey = micros < 0 ? -1 / micros : micros;
@@ -38,12 +39,12 @@ export class LoadDelay {
     return this.perKey > 0;
   }
 
-  /** True if the delay that is owed is long enough for a timer. */
+  /** True if the accumulated delay has reached 1 ms, the resolution of a timer. */
   get isDue(): boolean {
     return this.owedMs >= 1;
   }
 
-  /** Returns how long to wait now, in ms. `beginSlice` must follow. */
+  /** Starts a wait and returns its duration in ms. The caller must call `beginSlice` after the wait. */
   beginWait(nowMs: number): number {
     this.waitBeganMs = nowMs;
     return Math.min(this.owedMs, MAX_WAIT_MS);

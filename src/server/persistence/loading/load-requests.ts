@@ -23,7 +23,7 @@ export interface Loaders {
   log: Log;
 }
 
-/** Checks the journal files of all shards, each by one worker. */
+/** Verifies the journal files of all shards in parallel. Each shard is scanned by one worker. */
 export function scanShards(
   orders: readonly FileScanRequest[],
   supervisor: Supervisor,
@@ -39,7 +39,7 @@ export function scanShards(
   );
 }
 
-/** Replays the journal files of shards, each by one worker. */
+/** Replays the journal files of the given shards in parallel. Each shard is replayed by one worker. */
 export async function replayShards(shards: readonly ReplayRequest[], loaders: Loaders): Promise<void> {
   const { supervisor, access, log } = loaders;
   const begunMs = systemClock.uptimeMs();
@@ -62,17 +62,20 @@ function bytesToReplay(files: ReplayRequest['files']): number {
   return files.reduce((sum, { path, end }) => sum + Math.min(end, statSync(path).size), 0);
 }
 
-/** Which keys and checksums of an RDB file are accepted. */
+/** Options for loading an RDB file. */
 export interface RdbRules {
-  /** If true, keys whose expiry time has passed are loaded, because records that follow may extend it. */
+  /** If true, expired keys are loaded as well, because later records may extend their TTL. */
   keepsExpired: boolean;
-  /** The setting rdbchecksum. If true, a file with a wrong checksum is refused. */
+  /** The rdbchecksum setting. If true, loading fails if the file's checksum is wrong. */
   checksSums: boolean;
   /** The shards to load. Keys of other shards are skipped. */
   shards?: ShardRange;
 }
 
-/** Loads an RDB file: all workers read it, and each takes the keys of its shards. Returns the sums of their counts. */
+/**
+ * Loads an RDB file in parallel: every worker reads the whole file and stores the keys of its own shards. Returns the
+ * sums of the workers' counts.
+ */
 export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
   const { supervisor, access, log } = loaders;
   const { keepsExpired, checksSums, shards = { first: 0, end: access.spaces.length } } = rules;
@@ -95,7 +98,10 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
   return total;
 }
 
-/** Adds up what the workers have loaded, and logs what they left out. Throws DamageError if the checksum is wrong. */
+/**
+ * Sums the workers' results, and logs the keys and data that they skipped. Throws DamageError if the combined checksum
+ * is wrong.
+ */
 export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log): RdbLoaded {
   const [{ endOffset }] = parts;
   checkShares(
@@ -126,7 +132,7 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
   return total;
 }
 
-/** Loads records of a Redis server for all shards, by worker 0. */
+/** Replays an AOF file written by a Redis server. Worker 0 applies the records for all shards. */
 export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders): Promise<void> {
   const { supervisor, access, log } = loaders;
   const { path, from } = request;

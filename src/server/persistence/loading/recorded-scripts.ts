@@ -1,9 +1,10 @@
 /**
- * Runs scripts from the append-only file of a Redis server. Before version 7 servers could write `EVAL` itself instead
- * of the script's effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script runs again under all latches.
+ * Runs scripts found in the AOF of a Redis server. Before version 7, Redis could write `EVAL` itself instead of the
+ * script's effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script is executed again under all latches.
  *
- * It must have the same effects as on the old server. So replies without an order are sorted and random numbers start
- * from the same seed, as those servers did it. Time stands still, except for commands with a relative time to live.
+ * The script must have the same effects as on the original server. As in those Redis versions, unordered replies are
+ * therefore sorted, and the random number generator starts from a fixed seed. The clock is frozen at 0, except for
+ * commands with a relative TTL.
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -22,12 +23,12 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { countsFromNow } from './redis-records.ts';
 
-/** Commands whose replies have no order; old servers sorted them for scripts. */
+/** Commands whose replies have no defined order. Redis before version 7 sorted these replies for scripts. */
 const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smembers', 'hkeys', 'hvals', 'keys']);
 
 const STAR = 42;
 
-/** Facts with which the gate lets every write pass, for use while data is loaded. */
+/** Gate inputs that admit every write, for use while data is being loaded. */
 const OPEN_GATE: GateFacts = {
   stateBits: () => 0,
   overMemory: () => false,
@@ -71,7 +72,7 @@ export class RecordedScripts implements ScriptHost {
     this.nowMs = nowMs;
   }
 
-  /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; then it must be called again. */
+  /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; the caller must then retry. */
   run(command: Command, args: Args, db: number, reply: ReplyWriter, gateBits: number): boolean {
     const { atomicBatch, session, executor } = this;
     atomicBatch.beginCollecting();
@@ -101,7 +102,7 @@ export class RecordedScripts implements ScriptHost {
     return true;
   }
 
-  /** Does nothing, because no replica gets what is loaded. */
+  /** Does nothing, because loaded records are not propagated to replicas. */
   setReplicated(): void {}
 
   runsOn(): boolean {
@@ -121,7 +122,7 @@ export class RecordedScripts implements ScriptHost {
   }
 }
 
-/** Sorts the elements of an array of bulk strings, which is the last part of the reply and begins at `start`. */
+/** Sorts, in place, the RESP array of bulk strings that starts at `start` and extends to the end of `reply`. */
 function sortBulkStrings(reply: ReplyWriter, start: number): void {
   const { buf, pos } = reply;
   const lineEnd = (at: number): number => buf.indexOf('\r\n', at, 'latin1') + 2;

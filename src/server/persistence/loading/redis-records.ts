@@ -1,12 +1,13 @@
 /**
- * Loads records of a Redis server: any commands on any keys, in order. One thread runs them for all shards. No client
- * is served meanwhile.
+ * Replays the AOF records of a Redis server, which can be any commands on any keys. One thread applies them in order
+ * for all shards. No client is served during the load.
  *
- * Time stands still, as in Redis, because a later record may prolong the life of a key that has expired by now. Only
- * records with a relative time to live (such as RESTORE from servers before Redis 7) run at the current time.
+ * As in Redis, keys do not expire during the load, because a later record may extend the TTL of a key that has expired
+ * by now. The clock is therefore frozen at 0. Only records with a relative TTL (such as RESTORE from servers before
+ * Redis 7) run at the current time.
  *
- * A record that fails is logged and the load goes on, as in Redis. Sound files have such records, for example RENAME of
- * a key that had just expired. Skein's own journals have none (worker-replay.ts).
+ * As in Redis, a record that fails is logged and loading continues. Intact files can contain such records, for example
+ * RENAME of a key that had just expired. Skein's own journals never do (worker-replay.ts).
  */
 
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
@@ -34,17 +35,20 @@ import type { RecordedScripts } from './recorded-scripts.ts';
 import type { UnknownTypes } from './unknown-types.ts';
 
 const MINUS = 45;
-/** Records that change no data. */
+/** Commands that change no data, and are skipped without a warning. */
 const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'cluster|syncslots']);
-/** Records that later scripts need. */
+/** Commands that change the script cache, and must run because a later EVALSHA depends on it. */
 const SCRIPT_RECORDS: ReadonlySet<string> = new Set(['script|load', 'script|flush']);
-/** How many failed records are logged one by one. */
+/** The maximum number of failed records that are logged individually. */
 const FAILURES_NAMED = 20;
-/** Errors that Redis does not have: Skein's own limits, and bugs. */
+/** Matches errors that Redis would not return: Skein's own limits, and internal errors. */
 const OWN_ERRORS = /^ERR internal error|\btoo long\b/;
-/** The server that wrote the record understood it, so these errors mean that it is newer than this one. */
+/**
+ * Matches errors that mean the file was written by a newer server, since the server that wrote the record did
+ * understand it.
+ */
 const ERRORS_OF_OLDER_SERVERS = /^ERR (syntax error|Bad data format|DUMP payload version)/;
-/** The server that wrote the record had other settings, with which it succeeded. */
+/** Matches errors that mean the record succeeded on the original server only because its settings were different. */
 const ERRORS_OF_SETTINGS =
   /DB index is out of range|not allowed in cluster mode|exceeds maximum allowed size|^ERR bit offset/;
 
@@ -60,19 +64,22 @@ export interface RecordLoadDeps {
   access: ShardAccess;
   /** An executor that does not journal, and whose clock is at 0. */
   executor: Executor;
-  /** Creates the runner of scripts. Called at the first record that needs it. */
+  /** Creates the script runner. Called when the first script record is found. */
   makeScripts: (executor: Executor) => RecordedScripts;
   /** Returns the Unix time in ms. */
   nowMs: () => number;
   /** Called after each record. */
   applied: () => void;
   progress: (bytes: number) => void;
-  /** Logs a line. */
+  /** Logs a warning. */
   warn: (text: string) => void;
   unknownTypes: UnknownTypes;
 }
 
-/** Checks the whole file, then runs its records. Throws DamageError, TruncatedError and system errors. */
+/**
+ * Validates the syntax of the whole file, then applies its records. Throws DamageError, TruncatedError and system
+ * errors.
+ */
 export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Generator<void, RecordsLoaded, void> {
   const { path, from, mayBeTorn, loadTruncated } = request;
   const { records, size, wholeTo, damage } = yield* surveyRecords(systemFiles, path, from);
@@ -97,7 +104,7 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
 class RecordLoad {
   /** The number of failed records. */
   failed = 0;
-  /** Commands that were skipped because they do not concern data. */
+  /** The names of commands that were skipped because they do not operate on data. */
   readonly leftOut = new Set<string>();
   private readonly path: string;
   private readonly deps: RecordLoadDeps;
@@ -115,7 +122,7 @@ class RecordLoad {
     this.applier = new RecordApplier(deps.executor, FROM_FILE, redisVersion);
   }
 
-  /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
+  /** Applies one record. Returns false if a latch is busy; the caller must then retry. */
   apply(db: number, args: Args, offset: number): boolean {
     const { commands, access } = this.deps;
     const { reply } = this;
@@ -158,7 +165,10 @@ class RecordLoad {
     return (this.scripts ??= this.deps.makeScripts(this.deps.executor));
   }
 
-  /** Handles MULTI (if `opens`) or EXEC. No atomicity is needed, because no client is served. */
+  /**
+   * Handles MULTI (if `opens`) or EXEC by checking only their nesting. Atomicity is not needed, because no client is
+   * served during the load.
+   */
   bracket(opens: boolean, offset: number): void {
     if (opens === this.isInside)
       this.fail(
@@ -170,12 +180,13 @@ class RecordLoad {
   }
 
   /**
-   * Logs a failed record, or throws. Redis skips a record that fails, because it failed in the same way when it was
-   * written. An error that only Skein has must stop the load, because in Redis the record did change data.
+   * Handles a failed record: logs it, or throws if loading must stop. Redis skips a record that fails, because it
+   * failed in the same way when it was written. An error that only Skein returns must stop the load, because in Redis
+   * the record did change data.
    */
   private fail(offset: number, name: string, error: string, isScript = false): void {
     const { path } = this;
-    // The error of a script can be any text.
+    // A script's error message can contain arbitrary user data, so it is redacted entirely.
     const hidden = isScript ? REDACTED : withoutArguments(error);
     const text = `${name}: ${this.deps.executor.hidesUserData() ? hidden : error}`;
     if (error === RECORD_EXCEEDS_HEAP) throw new FileTooLargeError(path, offset, `${text}.`);
@@ -192,7 +203,8 @@ class RecordLoad {
 
 /** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
 export function loadableCommand(path: string, offset: number, args: Args, commands: CommandTable): Command {
-  // Records have the names that clients sent: those of rename-command, or the original ones.
+  // A record contains the command name that the client sent, which is either a name from rename-command or the original
+  // name.
   const command = commands.lookup(args) ?? commands.lookupForeign(args);
   if (command === null || command.isContainer)
     throw new UnknownDataError(

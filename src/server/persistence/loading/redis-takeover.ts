@@ -1,13 +1,13 @@
 /**
- * Takes over the data of a Redis server. No client is served before the end.
+ * Imports the data of a Redis server (the *takeover*). No client is served until it has finished.
  *
- *   1  load     RDB data by all workers, each its own shards; records by one worker, in order, for all shards
- *   2  write    a snapshot of each shard as the base of a new data set, which is made under a working name
- *   3  commit   the data set is moved to its final path beside the Redis files (data-set.ts)
+ *   1  load     RDB data: all workers, each for its own shards. AOF records: one worker, in order, for all shards
+ *   2  write    a snapshot of each shard becomes the base of a new data set, in a temporary directory
+ *   3  commit   the data set is moved to its final path next to the Redis files (data-set.ts)
  *
- * Invariant 1: the Redis files are only read until the end of step 3, so a crash leaves them for the next start. After
- *              it the data set is complete and names the Redis files it was made of, and their manifest gets the fence
- *              (redis-fence.ts).
+ * Invariant 1: the Redis files are not modified until step 3 has finished, so after a crash the next start imports them
+ * again. After step 3 the data set is complete and lists the Redis files that it was created from, and the guard is
+ * added to their manifest (redis-guard.ts).
  */
 import { statSync } from 'node:fs';
 import { systemFiles } from '../../../env/files.ts';
@@ -22,7 +22,7 @@ import { type Loaders, loadRdbFile, loadRecordsFile } from './load-requests.ts';
 /** Settings for the load; see RdbRules and RecordsRequest. */
 export type TakeoverRules = Pick<RecordsRequest, 'loadTruncated' | 'failureStops'> & { checksSums: boolean };
 
-/** The number of keys loaded from RDB data, and of keys left out because they had expired. */
+/** The number of keys loaded from RDB data, and the number of keys skipped because they had expired. */
 export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
 
 /** Loads the files of a Redis server into memory (step 1). */

@@ -1,6 +1,6 @@
 /**
- * The setting skip-unknown-types: leaves out the values and records of another server whose types Skein does not have,
- * and logs their keys.
+ * Implements the skip-unknown-types setting: skips values and records from another server whose types Skein does not
+ * support, and logs their keys.
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { quoteWord } from '../../../config/settings-words.ts';
@@ -15,11 +15,14 @@ import { DamagedRdbError, RdbReader } from '../../../storage/types/encodings/rdb
 const REMEMBERED_KEYS = 1000;
 const MAX_BYTES_SHOWN = 1024;
 
-/** Its methods log, so no latch may be held. */
+/**
+ * Decides which records to skip, and logs skipped keys. The caller must not hold a latch, because the methods write to
+ * the log.
+ */
 export class UnknownTypes {
   private readonly settings: SettingsStore;
   private readonly warn: (text: string) => void;
-  /** Recent keys, so that each is logged once and not for each of its records. */
+  /** Recently logged keys, so that a key is logged once instead of once per record. */
   private readonly logged = new Set<string>();
 
   constructor(settings: SettingsStore, warn: (text: string) => void) {
@@ -31,15 +34,15 @@ export class UnknownTypes {
     return this.settings.flag('skip-unknown-types');
   }
 
-  /** True if the setting rdb-version-check refuses snapshots of newer RDB versions. */
+  /** True if `rdb-version-check` is `strict`, which rejects RDB files of newer versions. */
   get refusesNewerVersions(): boolean {
     return this.settings.text('rdb-version-check') === 'strict';
   }
 
-  /** Logs a key that the load of an RDB file has left out. */
+  /** Logs a key that was skipped while loading an RDB file. */
   readonly markKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
 
-  /** Returns true if the record must be left out. `command` is null if it is not known. */
+  /** Returns true if the record must be skipped, and logs its key. `command` is null for an unknown command. */
   skipsRecord(command: Command | null, args: Args, db: number): boolean {
     if (!isForeign(command, args) || !this.areSkipped) return false;
     const key = args.textPrefix(1, MAX_BYTES_SHOWN);
@@ -62,7 +65,7 @@ function isForeign(command: Command | null, args: Args): boolean {
   if (!command.fullName.startsWith('restore') || !command.arityFits(args.count)) return false;
   const [start, end] = [args.starts[3], args.ends[3]];
   if (!hasPayloadForm(args.buf, start, end)) return false;
-  // RESTORE itself reports a payload that is damaged.
+  // A corrupt payload is not treated as foreign, so that RESTORE itself reports the error.
   try {
     return isForeignRdbType(payloadType(args.buf, start, end), new RdbReader(args.buf, start + 1, end));
   } catch (error) {

@@ -1,7 +1,7 @@
 /**
- * A worker's part in loading: checks and replays the journal files of its shards, and loads RDB files. It works in
- * slices of 5 ms, so the event loop keeps running, clients get LOADING and INFO works. Records run like commands, but
- * without client, gate and journal.
+ * The worker's side of loading: verifies and replays the journal files of its shards, and loads RDB files. It works in
+ * time slices of 5 ms, so the event loop keeps running, clients receive LOADING errors and INFO works. Records are
+ * executed like commands, but without a client, the gate or journalling.
  */
 
 import Denque from 'denque';
@@ -44,20 +44,22 @@ export interface WorkerLoadDeps {
   commands: CommandTable;
   access: ShardAccess;
   send: (message: FromWorker) => void;
-  /** Ends the process because of a bug. */
+  /** Terminates the process after an internal error. */
   fail: (error: unknown) => never;
-  /** Makes an executor that does not journal and whose clock is at 0. */
+  /** Creates an executor that does not journal and whose clock is at 0. */
   makeExecutor: () => Executor;
-  /** Makes a runner for scripts in records of a Redis server. */
+  /** Creates a runner for the scripts in a Redis server's AOF. */
   makeScripts: (executor: Executor) => RecordedScripts;
-  /** Stores a function library: its code, one byte per character. Throws DamageError if it has no name. */
+  /**
+   * Stores a function library, given its source code as a latin1 string. Throws DamageError if the library has no name.
+   */
   library: (code: string) => void;
   /** Returns the setting key-load-delay. */
   delayMicros: () => number;
   unknownTypes: UnknownTypes;
 }
 
-/** Work in steps. Its return value is sent to the acceptor. */
+/** A generator that loads data step by step. Its return value is the message to send to the acceptor. */
 export type LoadJob = LoadSteps<FromWorker>;
 
 /** Runs the load jobs of one worker in order, a slice at a time, and sends each result to the acceptor. */
@@ -65,7 +67,7 @@ export class WorkerLoader {
   private readonly deps: WorkerLoadDeps;
   private readonly jobs = new Denque<LoadJob>();
   private readonly delay: LoadDelay;
-  /** True while the first job waits for bytes. */
+  /** True while the job at the front of the queue is waiting for more input. */
   private isWaiting = false;
 
   constructor(deps: WorkerLoadDeps) {
@@ -73,7 +75,7 @@ export class WorkerLoader {
     this.delay = new LoadDelay(deps.delayMicros);
   }
 
-  /** Checks the files of a shard, then sends `scanned` or `load-failed`. */
+  /** Verifies the files of a shard, then sends `scanned` or `load-failed`. */
   scan(order: FileScanRequest): void {
     this.begin(this.scanJob(order));
   }
@@ -93,14 +95,14 @@ export class WorkerLoader {
     this.begin(this.recordsJob(request));
   }
 
-  /** Resumes a job that waits for bytes. Called when the thread is woken. */
+  /** Resumes a job that is waiting for more input. Called when the thread's doorbell rings. */
   wake(): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
     this.deps.host.soon(this.slice);
   }
 
-  /** Runs a job after those that have begun, and sends its result to the acceptor. */
+  /** Queues a job. It runs after the jobs already queued, and its result is sent to the acceptor. */
   begin(job: LoadJob): void {
     this.jobs.push(job);
     if (this.jobs.length === 1) this.deps.host.soon(this.slice);
@@ -121,8 +123,8 @@ export class WorkerLoader {
     } catch (error) {
       if (!isDataError(error)) this.deps.fail(error);
       this.deps.send({ kind: 'load-failed', message: error.message });
-      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message
-      // arrives before its end.
+      // The latch of a partly modified shard is never released, so this thread must exit instead of returning to its
+      // event loop. The `load-failed` message reaches the acceptor before the thread's exit event.
       if (error.cause instanceof HalfAppliedError) this.deps.host.exit(1, error.message);
       return;
     }
@@ -172,12 +174,15 @@ export class WorkerLoader {
     return { kind: 'rdb-loaded', loaded };
   }
 
-  /** Waits until the delay of key-load-delay is over. */
+  /** Yields until the accumulated key-load-delay has elapsed. */
   *waitForDelay(): Generator<void, void, void> {
     while (this.delay.isDue) yield;
   }
 
-  /** Returns what loads RDB data into the shards that `owns` accepts. `header` shows the progress. */
+  /**
+   * Returns the dependencies for loading RDB data into the shards for which `owns` is true. Progress is recorded in
+   * `header`.
+   */
   rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadDeps {
     const { spaces, latches, shardOfSlot } = this.deps.access;
     const clockMs = this.deps.host.clock.monotonicMs();
