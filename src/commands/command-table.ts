@@ -1,4 +1,4 @@
-/** The commands of the core, from the tables of their families. */
+/** The core's command table, assembled from the tables of the command families. */
 
 import type { CommandSpec } from '../engine/api/command-spec.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
@@ -25,7 +25,7 @@ import { SORTED_SET_COMMANDS } from './sorted-sets/sorted-set-commands.ts';
 import { STREAM_COMMANDS } from './streams/stream-commands.ts';
 import { STRING_COMMANDS } from './strings/string-commands.ts';
 
-/** The commands of a server without features. */
+/** The commands that every server supports. Optional features add their own. */
 export const CORE_COMMANDS: readonly CommandSpec[] = [
   ...STRING_COMMANDS,
   ...BITMAP_COMMANDS,

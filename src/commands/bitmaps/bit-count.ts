@@ -21,7 +21,7 @@ function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   return 0;
 }
 
-/** Converts an index to one that counts from the start. Negative indexes count from the end. */
+/** Converts a possibly negative index, which counts from the end, to an offset from the start. Clamps it to 0. */
 function fromStart(index: number, total: number): number {
   return Math.max(index < 0 ? index + total : index, 0);
 }
@@ -30,7 +30,7 @@ export function bitcount(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   if (args.count > 5) return reply.error(ERR.SYNTAX);
   const from = args.count > 2 ? longArgument(args, 2, reply) : 0;
   if (Number.isNaN(from)) return;
-  // As in Valkey, the end may be left out.
+  // As in Valkey, the end index is optional.
   const to = args.count > 3 ? longArgument(args, 3, reply) : -1;
   if (Number.isNaN(to)) return;
   const unitBits = args.count === 5 ? unitArgument(args, 4, reply) : 8;
@@ -38,7 +38,7 @@ export function bitcount(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  // Negative indexes in the wrong order are an empty range, even if both are before the start.
+  // Two negative indexes with start > end are an empty range, even if both would be clamped to 0.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.integer(0);
   ks.value(h);
   const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
@@ -71,6 +71,6 @@ export function bitpos(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (first > last) return reply.integer(-1);
   const end = (last + 1) * unitBits;
   const found = findBit(ks.vBuf, ks.vStart, first * unitBits, end - 1, bit);
-  // Without an explicit end, infinitely many zeros follow the string.
+  // Without an explicit end index, the string counts as padded with zeros, so the first clear bit follows it.
   reply.integer(found < 0 && bit === 0 && !hasEnd ? end : found);
 }

@@ -30,7 +30,7 @@ const NO_BYTES = Buffer.alloc(0);
 
 type Action = 'get' | 'set' | 'incrby';
 
-/** One operation; `value` is a number if |value| < 2^52, else a bigint. */
+/** One GET, SET or INCRBY operation of BITFIELD. `value` is a number if |value| < 2^52, otherwise a bigint. */
 interface FieldOperation {
   action: Action;
   signed: boolean;
@@ -40,7 +40,9 @@ interface FieldOperation {
   overflow: Overflow;
 }
 
-/** Returns the width in bits of a type argument, negative for signed types, or 0 after an error reply. */
+/**
+ * Parses a type such as `i16` or `u8`. Returns its width in bits, negated if it is signed, or 0 after an error reply.
+ */
 function typeArgument(args: Args, index: number, reply: ReplyWriter): number {
   const start = args.starts[index];
   const letter = args.length(index) > 0 ? args.buf[start] : 0;
@@ -59,7 +61,10 @@ function overflowArgument(args: Args, index: number, reply: ReplyWriter): Overfl
   return null;
 }
 
-/** Parses an int64. Returns a number if sums with it are exact, else a bigint, or null after an error reply. */
+/**
+ * Parses an int64 argument. Returns a number if the value is small enough for exact double arithmetic, otherwise a
+ * bigint. Returns null after an error reply.
+ */
 function valueArgument(args: Args, index: number, reply: ReplyWriter): number | bigint | null {
   const value = parseInteger(args.buf, args.starts[index], args.ends[index]);
   if (Math.abs(value) < 2 ** EXACT_BITS) return value;
@@ -119,7 +124,7 @@ function readOperations(ctx: CommandContext, args: Args, reply: ReplyWriter): Fi
   return operations;
 }
 
-/** Returns the length in bytes that the string needs for all writes, or 0 if there are none. */
+/** Returns the string length in bytes that the SET and INCRBY operations require, or 0 if there are only GETs. */
 function bytesWritten(operations: readonly FieldOperation[]): number {
   let bytes = 0;
   for (const { action, bitOffset, bits } of operations) {
@@ -137,7 +142,7 @@ function replyField(reply: ReplyWriter, buf: Buffer, start: number, end: number,
 /** Runs SET or INCRBY on the value that `ks.value` has loaded, and replies. Returns true if the field has changed. */
 function runWrite(ks: Keyspace, operation: FieldOperation, reply: ReplyWriter): boolean {
   const { action, bits, signed, value } = operation;
-  // An unsigned field gets a negative number as the unsigned one with the same 64 bits.
+  // SET on an unsigned field reinterprets a negative value as a uint64, which requires the bigint path.
   const castsSign = action === 'set' && !signed && value < 0;
   if (bits > EXACT_BITS || typeof value === 'bigint' || castsSign) return runBigWrite(ks, operation, reply);
   const { vBuf, vStart, vEnd } = ks;
@@ -211,7 +216,7 @@ function runWrites(
     if (operation.action === 'get') replyField(reply, ks.vBuf, ks.vStart, ks.vEnd, operation);
     else if (runWrite(ks, operation, reply)) changes++;
   }
-  // Growth alone is a change, even if every write fails.
+  // Extending the string counts as a change, even if every write failed with OVERFLOW FAIL.
   const counted = total === present ? changes : Math.max(changes, 1);
   if (counted > 0) ctx.signalModified(1, STRING_EVENT.setbit, counted);
 }

@@ -11,8 +11,8 @@ const BAD_BIT = 'ERR bit is not an integer or out of range';
 const HASH_SIGN = 0x23;
 
 /**
- * Parses argument `index` as a bit offset within the longest allowed string. Returns NaN after an error reply. With
- * `fieldBits` > 0, '#n' is the n-th field of that width.
+ * Parses argument `index` as a bit offset, which must lie within the maximum string length. Returns NaN after an error
+ * reply. If `fieldBits` > 0, the form '#n' is also accepted and means the offset n * `fieldBits`.
  */
 export function bitOffsetArgument(
   ctx: CommandContext,

@@ -23,11 +23,13 @@ const FIRST_SOURCE = 3;
 const NO_BYTES = Buffer.alloc(0);
 
 const OPERATIONS = Object.entries(BIT_OPERATION) as readonly [name: string, operation: BitOperation][];
-/** Reused for results that fit into it. */
+/** Scratch buffer for the result of BITOP. A longer result gets a newly allocated buffer. */
 const buffer = Buffer.alloc(64 * 1024);
 const sources = reused(new ByteRanges());
 
-/** Returns the operation in argument 1, or null after an error reply, also if the number of sources is wrong. */
+/**
+ * Parses the operation name in argument 1 and validates the number of source keys. Returns null after an error reply.
+ */
 function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null {
   const named = OPERATIONS.find(([name]) => args.equalsIgnoreCase(1, name));
   if (named === undefined) {
@@ -47,7 +49,10 @@ function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null 
   return operation;
 }
 
-/** Fills `sources`. Returns false after an error reply. */
+/**
+ * Loads the values of the source keys into `sources`; an absent key is an empty string. Returns false after a WRONGTYPE
+ * reply.
+ */
 function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   sources.clear();
   for (let i = FIRST_SOURCE; i < args.count; i++) {
@@ -65,8 +70,9 @@ function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
 }
 
 /**
- * Returns true if the result must be recorded in place of the command (rule "closed records"): a source may be in
- * another shard or missing from the journal, or Redis 7 does not know the operation.
+ * Returns true if the resulting value must be journaled instead of the command (rule "closed records"). This is the
+ * case if a source key may be in another shard or excluded from the journal by a durability rule, or if Redis 7 does
+ * not support the operation.
  */
 function needsResultRecord(ctx: CommandContext, operation: BitOperation): boolean {
   return ctx.heldCount > 1 || ctx.rules?.hasNone === true || operation > BIT_OPERATION.not;

@@ -42,7 +42,7 @@ const WRITE_BLOCK = block(
   ),
 );
 
-/** Returns true if this BITFIELD writes. */
+/** Returns true if this BITFIELD call contains an operation other than GET, and so writes its key. */
 function fieldsChange(args: Args): boolean {
   let i = 2;
   while (i < args.count) {

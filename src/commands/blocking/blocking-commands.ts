@@ -1,4 +1,4 @@
-/** Blocking commands. XREAD and XREADGROUP are among the stream commands. */
+/** Specs of the blocking list and sorted set commands. XREAD and XREADGROUP are declared with the stream commands. */
 
 import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';

@@ -1,4 +1,4 @@
-/** Shared by the blocking commands: timeouts, look-ups, and blocking the client. */
+/** Helpers for the blocking commands: timeout parsing, key lookup, and blocking the client. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -12,9 +12,12 @@ const MAX_USUAL_SECONDS = 1_000_000;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
 const NO_CAPACITY = 'OOM there is no room for another client that waits';
 
-/** Parses a timeout in seconds, with fractions. Returns it in ms (0 means no timeout), or NaN after an error reply. */
+/**
+ * Parses a timeout in seconds, which may be fractional. Returns it in ms (0 means no timeout), or NaN after an error
+ * reply.
+ */
 export function secondsArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
-  // The usual timeout is a few whole seconds, which need no BigInt.
+  // Fast path for the common case, a small whole number of seconds, which needs no BigInt arithmetic.
   const whole = parseInteger(args.buf, args.starts[index], args.ends[index]);
   if (whole >= 0 && whole <= MAX_USUAL_SECONDS) return whole * 1000;
   const seconds = parseLongDouble(args.buf, args.starts[index], args.ends[index]);
@@ -25,7 +28,7 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
     (seconds.negative ? -1000 : 1000) * Number(seconds.mantissa) * 2 ** Math.max(seconds.exponent, -1000),
   );
   if (ms > Number(MAX_I64)) return refuse(reply, OUT_OF_RANGE);
-  // A negative number that no double holds has become -Infinity, which has no BigInt.
+  // Clamp to -1: a negative timeout beyond the range of a double is -Infinity here, and BigInt() would throw.
   return checked(BigInt(Math.max(ms, -1)), nowMs, reply);
 }
 
@@ -48,8 +51,9 @@ function refuse(reply: ReplyWriter, text: string): number {
 }
 
 /**
- * Works like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held
- * count as absent: the client is served with another key, or stays blocked.
+ * Looks up key argument `arg` like `typedWrite`, and returns false after a WRONGTYPE reply. When the command is
+ * re-executed for a blocked client, a key of another type or in a shard whose latch is not held counts as absent
+ * instead, so the client is served from another key or stays blocked.
  */
 export function findForBlockedClient(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter) return typedWrite(ctx, arg, type, reply);
@@ -64,8 +68,9 @@ export function mayWait(ctx: CommandContext): boolean {
 }
 
 /**
- * Blocks the client until one of the key arguments first … first + keys - 1 is ready. `kind` is a WAITER_KIND. With
- * `runsAgain`, a timeout runs the command again with `args` instead of replying with null.
+ * Blocks the client until one of the `keys` key arguments starting at `first` is ready. `kind` is a WAITER_KIND. On
+ * timeout the client gets a null reply or, if `runsAgain` is set, the command is re-executed with `args`. Replies with
+ * an OOM error if the client cannot be registered as blocked.
  */
 export function waitForKeys(
   ctx: CommandContext,

@@ -1,4 +1,4 @@
-/** BLPOP, BRPOP, BLMPOP, BLMOVE, BLMOVEM and BRPOPLPUSH. They run again when the client is served. */
+/** BLPOP, BRPOP, BLMPOP, BLMOVE, BLMOVEM and BRPOPLPUSH. A blocked client is served by re-executing its handler. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -64,7 +64,7 @@ export function blmovem(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   else reply.nullArray();
 }
 
-/** Returns true if the source has as many elements as a client that waits in BLMOVEM wants. */
+/** Returns true if the source list contains enough elements to serve a client that is blocked in BLMOVEM. */
 export function hasEnoughToMove(ctx: CommandContext, args: Args): boolean {
   if (!moveRequest.read(args, 6, ctx.reply)) return false;
   const h = ctx.findWrite(1);
@@ -96,7 +96,7 @@ function moveOrWait(
   else reply.null();
 }
 
-/** Records a move within a shard as LMOVE or RPOPLPUSH, because records must not block. */
+/** Journals a move within one shard as LMOVE or RPOPLPUSH, because a replayed record must not block. */
 function effectMove(ctx: CommandContext, args: Args, fromTail: boolean, toTail: boolean): void {
   const effect = ctx.effect(1, args.count - 1);
   const hasSides = args.count > 4;

@@ -1,4 +1,4 @@
-/** BZPOPMIN, BZPOPMAX and BZMPOP. They run again when the client is served. */
+/** BZPOPMIN, BZPOPMAX and BZMPOP. A blocked client is served by re-executing its handler. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

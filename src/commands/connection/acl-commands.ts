@@ -44,7 +44,7 @@ function aclSubcommand(
 }
 
 const PER_USER = 'O(N) for N users';
-/** The tips of a command that a cluster client sends to all nodes. */
+/** Command tips that make a cluster client send the command to all nodes and require all of them to succeed. */
 const ALL_NODES = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 
 const ACL_HELP = [

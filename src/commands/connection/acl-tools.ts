@@ -1,4 +1,4 @@
-/** ACL commands that concern no user: categories, passwords, the log. */
+/** ACL CAT, GENPASS and LOG: the ACL subcommands that do not operate on a user. */
 import type { AclLogEntry } from '../../engine/acl/acl-log.ts';
 import { CATEGORIES } from '../../engine/acl/categories.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';

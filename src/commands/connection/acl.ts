@@ -32,7 +32,7 @@ export function aclGetuser({ server }: Session, args: Args, reply: ReplyWriter):
   const user = server.users.find(args.text(2));
   if (user === null) return reply.null();
   const [own, ...others] = user.selectors;
-  // Redis lacks the field, so only users with such a rule have it.
+  // Redis has no `databases` field, so it is included only for users with a database rule.
   const showsDatabases = user.selectors.some(({ databases }) => !databases.isDefault);
   reply.map(showsDatabases ? 7 : 6);
   reply.bulkText('flags');
@@ -49,7 +49,7 @@ export function aclGetuser({ server }: Session, args: Args, reply: ReplyWriter):
   }
 }
 
-/** Writes the commands, keys, channels and perhaps databases of a selector as pairs of a map. */
+/** Writes the commands, keys and channels of a selector, and its databases if `showsDatabases`, as map entries. */
 function replySelector(selector: Selector, showsDatabases: boolean, reply: ReplyWriter): void {
   reply.bulkText('commands');
   reply.bulkText(selector.commandText);
@@ -72,14 +72,14 @@ export function aclSetuser(session: Session, args: Args, reply: ReplyWriter): vo
   else reply.error(setUserError(error));
 }
 
-/** Returns the error reply of ACL SETUSER. */
+/** Formats an invalid ACL rule as the error message of ACL SETUSER. */
 export function setUserError({ rule, message }: RuleError): string {
   return rule === null ? `ERR ${message}` : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`;
 }
 
 /**
- * Replies OK once no client receives messages that its user may not have. `name` is null if the rights of several users
- * have changed.
+ * Applies changed permissions to subscribers, and replies OK once no client can still receive messages that its user is
+ * denied. `name` is the changed user, or null if several users may have changed.
  */
 function applyToSubscribers(session: Session, reply: ReplyWriter, name: string | null): void {
   const { clients, control, pushes, users } = session.server;
@@ -112,7 +112,7 @@ export function aclLoad(session: Session, _args: Args, reply: ReplyWriter): void
   applyToSubscribers(session, reply, null);
 }
 
-/** Runs ACL SAVE. The users are saved before it returns; a failure becomes the error reply. */
+/** Runs ACL SAVE. The file is written synchronously, and a failure is returned as an error reply. */
 export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const errorText = server.control.saveUsers();
   if (errorText !== null) return reply.error(`ERR ${errorText}`);
@@ -120,7 +120,7 @@ export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): v
   reply.ok();
 }
 
-/** Runs ACL DRYRUN for the session's database. The reason of a denial is a bulk string, not an error. */
+/** Runs ACL DRYRUN against the session's selected database. A denial is reported as a bulk string, not as an error. */
 export function aclDryrun({ server, db }: Session, args: Args, reply: ReplyWriter): void {
   const user = server.users.find(args.text(2));
   if (user === null) return reply.error(`ERR User '${args.text(2)}' not found`);

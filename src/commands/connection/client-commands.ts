@@ -55,7 +55,7 @@ const address = (word: string, since?: string): CommandDocArgument => ({
   display: 'ip:port',
 });
 
-/** Filters that both CLIENT LIST and CLIENT KILL have, and their inversions. */
+/** The filter options that CLIENT LIST and CLIENT KILL share, each also in its negated NOT- form. */
 const FILTERS: CommandDocArgument[] = ['', 'NOT-'].flatMap((not) => [
   typeOption(`${not}TYPE`, '2.8.12'),
   option(`${not}ID`, several(integer('client-id')), '2.8.12'),

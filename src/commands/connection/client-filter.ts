@@ -1,6 +1,6 @@
 /**
- * The filters of CLIENT LIST and CLIENT KILL: those of Redis, and those of Valkey 9. A connection must meet all of
- * them. An option that is given twice counts once, with its last value.
+ * The filters of CLIENT LIST and CLIENT KILL, as supported by Redis and Valkey 9. A connection must match all given
+ * filters. If an option is repeated, its last value applies.
  */
 
 import { ERR } from '../../engine/api/errors.ts';
@@ -13,7 +13,7 @@ import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 type Test = (info: ClientInfo) => boolean;
-/** Parses argument `i` into a test. Returns null after an error reply. */
+/** Parses the filter value in argument `i` and returns a predicate for it, or null after an error reply. */
 type TestReader = (session: Session, args: Args, i: number, reply: ReplyWriter) => Test | null;
 
 const CLIENT_TYPES = ['normal', 'slave', 'replica', 'pubsub', 'master', 'primary'];
@@ -31,7 +31,7 @@ function positive(args: Args, i: number, name: string, reply: ReplyWriter): numb
   return Number.NaN;
 }
 
-/** Returns the reader of a filter that compares a text of the client record. */
+/** Returns a parser for a filter that compares its value with one string field of the client record. */
 function textTest(textOf: (info: ClientInfo) => string): TestReader {
   return (_session, args, i) => {
     const wanted = args.text(i);
@@ -40,8 +40,8 @@ function textTest(textOf: (info: ClientInfo) => string): TestReader {
 }
 
 /**
- * Returns the reader of a filter that requires a min number of seconds to have passed since a time in the client
- * record.
+ * Returns a parser for MAXAGE or IDLE. The filter matches if at least the given number of seconds has passed since the
+ * timestamp that `timeOf` returns.
  */
 function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader {
   return (session, args, i, reply) => {
@@ -51,7 +51,7 @@ function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader
   };
 }
 
-/** Returns the reader of a filter that lists letters, all of which a connection must have. */
+/** Returns a parser for a filter whose value is a set of flag letters. A connection matches if it has all of them. */
 function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): TestReader {
   return (_session, args, i, reply) => {
     const wanted = [...new Set(args.text(i))];
@@ -84,13 +84,13 @@ const databaseTest: TestReader = (session, args, i, reply) => {
     : refuse(reply, `ERR DB number should be between 0 and ${last}`);
 };
 
-/** Options with one value. Each can have NOT- in front. */
+/** Single-value filters that can be negated with the prefix NOT-. */
 const INVERTIBLE: Readonly<Record<string, TestReader>> = {
   type: typeTest,
   user: userTest,
   addr: textTest((info) => info.addr),
   laddr: textTest((info) => info.laddr),
-  // An empty name does not match a connection without a name.
+  // Substitute NUL for a missing name, so that the filter NAME "" does not match unnamed connections.
   name: textTest((info) => (info.name === '' ? '\0' : info.name)),
   flags: letterTest('flags', KNOWN_FLAG_LETTERS, flagLetters),
   'lib-name': textTest((info) => info.libName),
@@ -104,7 +104,7 @@ const PLAIN: Readonly<Record<string, TestReader>> = {
   idle: ageTest('idle', (info) => info.lastMs),
 };
 
-/** The filter of one command: call `read` once, and then `fits` for each connection. */
+/** The filter of one CLIENT LIST or CLIENT KILL call. Call `read` once, then `matches` for each connection. */
 export class ClientFilter {
   private readonly tests = new Map<string, Test>();
   private skipsCaller: boolean;
@@ -116,7 +116,7 @@ export class ClientFilter {
     this.skipsCaller = skipsCaller;
   }
 
-  /** Reads the options from argument 2 on. Returns false after an error reply. */
+  /** Parses the options starting at argument 2. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
     for (let i = 2; i < args.count; ) {
       if (i + 1 >= args.count) {
@@ -130,7 +130,7 @@ export class ClientFilter {
     return true;
   }
 
-  /** Reads the option at argument `i`. Returns the index behind it, or 0 after an error reply. */
+  /** Parses the option at argument `i`. Returns the index of the next option, or 0 after an error reply. */
   private readOption(args: Args, i: number, reply: ReplyWriter): number {
     const word = args.text(i).toLowerCase();
     const isInverted = word.startsWith('not-');
@@ -148,7 +148,9 @@ export class ClientFilter {
     return i + 2;
   }
 
-  /** Reads one or more ids after argument `i`. Returns the index behind them, or 0 after an error reply. */
+  /**
+   * Parses one or more client IDs after argument `i`. Returns the index after the last ID, or 0 after an error reply.
+   */
   private readIds(args: Args, i: number, isInverted: boolean, reply: ReplyWriter): number {
     const ids = new Set<number>();
     let at = i + 1;

@@ -1,4 +1,7 @@
-/** CLIENT ONCE and CLIENT SNAPSHOT. src/engine/dispatch/modes runs the requests that follow them. */
+/**
+ * CLIENT ONCE and CLIENT SNAPSHOT. These handlers only set the session's mode; src/engine/dispatch/modes applies it to
+ * the requests that follow.
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { BAD_ONCE, type Session } from '../../engine/api/session/session.ts';
@@ -11,10 +14,11 @@ const BAD_NAME = `ERR The name of a session must have 1 to ${MAX_NAME_BYTES} byt
 const BAD_NUMBER = 'ERR The number of a request must be a positive integer below 2^53';
 
 export function clientOnce(session: Session, args: Args, reply: ReplyWriter): void {
-  // The command took effect when it was queued.
+  // Inside EXEC there is nothing to do: CLIENT ONCE already took effect when it was queued.
   if (session.isExecuting) return reply.ok();
   const number = parseInteger(args.buf, args.starts[3], args.ends[3]);
-  // In a pipeline the request is on its way already, and must not run unprotected.
+  // If the validation below fails, BAD_ONCE rejects the next request. A pipelining client has already sent that
+  // request, and it must not run without the at-most-once guarantee.
   session.onceNumber = BAD_ONCE;
   if (args.length(2) === 0 || args.length(2) > MAX_NAME_BYTES) return reply.error(BAD_NAME);
   if (!(number >= 1 && Number.isSafeInteger(number))) return reply.error(BAD_NUMBER);

@@ -1,6 +1,6 @@
 /**
- * CLIENT PAUSE and UNPAUSE. The acceptor replies when the change is in force on all threads
- * (src/server/main/pause-switch.ts).
+ * CLIENT PAUSE and UNPAUSE. The handlers pass the request to the acceptor, which replies once the change has taken
+ * effect on all threads (src/server/main/pause-switch.ts).
  */
 
 import { wrongFormError } from '../../engine/api/errors.ts';

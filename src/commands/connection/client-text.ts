@@ -1,19 +1,19 @@
-/** Client names. */
+/** Validation and storage of client names and client library attributes. */
 import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 
 export const BAD_CLIENT_NAME = 'ERR Client names cannot contain spaces, newlines or special characters.';
 
 /**
- * This limit applies to a client's name, and to the name and version of its library. Each connection keeps them on the
- * heap.
+ * Maximum length of a client's name, library name and library version. It is limited because each connection stores
+ * these strings on the JavaScript heap.
  */
 export const MAX_CLIENT_TEXT_BYTES = 1024;
 export const CLIENT_TEXT_TOO_LONG = `ERR Client names and library attributes cannot be longer than ${MAX_CLIENT_TEXT_BYTES} bytes.`;
 
 /**
- * Returns true if all characters are from '!' to '~'. Others could break the lines of CLIENT LIST, which are split at
- * blanks.
+ * Returns true if argument `index` contains only the ASCII characters '!' to '~'. Any other character could break the
+ * output of CLIENT LIST, whose fields are separated by spaces.
  */
 export function isPrintable(args: Args, index: number): boolean {
   for (let i = args.starts[index]; i < args.ends[index]; i++) {

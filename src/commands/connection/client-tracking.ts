@@ -21,7 +21,7 @@ export const NO_CAPACITY_FOR_PREFIXES = 'OOM there is no room for more tracked p
 const NOT_TRACKING =
   'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled';
 
-/** Reads the redirection in argument `i` into `options`. Returns false after an error reply. */
+/** Parses the client ID of REDIRECT in argument `i` into `options`. Returns false after an error reply. */
 function readRedirect(session: Session, args: Args, i: number, options: TrackingOptions, reply: ReplyWriter): boolean {
   if (options.redirect !== 0) {
     reply.error(REDIRECT_TWICE);
@@ -32,7 +32,7 @@ function readRedirect(session: Session, args: Args, i: number, options: Tracking
     reply.error(ERR.NOT_INTEGER);
     return false;
   }
-  // A redirect to the client itself means no redirect.
+  // The target client must exist. A redirect to the calling client itself is stored as no redirect.
   const info = session.server.clients.list().find((one) => one.id === id);
   if (info === undefined) {
     reply.error(REDIRECT_MISSING);
@@ -71,10 +71,11 @@ function parseOptions(session: Session, args: Args, reply: ReplyWriter): Trackin
   return options;
 }
 
-/** Returns the prefixes that are a prefix of another one, or have another one as their prefix. */
+/** Returns every element of `prefixes` that overlaps another element, meaning that one starts with the other. */
 function overlapping(prefixes: readonly string[]): Set<string> {
   const found = new Set<string>();
-  // In sorted order, all strings with a prefix directly follow it. Each element of `begun` is a prefix of the next.
+  // In sorted order, a string is directly followed by all strings that start with it. `ancestors` is a stack in which
+  // each element is a prefix of the next.
   const begun: string[] = [];
   for (const prefix of [...prefixes].sort()) {
     while (begun.length > 0 && !prefix.startsWith(begun[begun.length - 1])) begun.pop();
@@ -102,7 +103,9 @@ function overlap(known: readonly string[], added: readonly string[]): string | n
   return null;
 }
 
-/** Returns an error if the options contradict each other or the current ones, otherwise null. */
+/**
+ * Returns an error message if the options conflict with each other or with the current tracking mode, otherwise null.
+ */
 function refusal(options: TrackingOptions, before: Tracking | null): string | null {
   if (!options.broadcast && options.prefixes.length > 0) return PREFIX_NEEDS_BCAST;
   if (before !== null && before.broadcast !== options.broadcast) return SWITCH_MODE;
@@ -134,7 +137,7 @@ export function clientTracking(session: Session, args: Args, reply: ReplyWriter)
   reply.ok();
 }
 
-/** Ends tracking. RESET uses this, too. */
+/** Disables tracking for the session. Used by CLIENT TRACKING OFF and RESET. */
 export function clearTracking(session: Session): void {
   const { pushes, clients } = session.server;
   pushes.tracking.stop(session);

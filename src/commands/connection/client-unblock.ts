@@ -1,4 +1,4 @@
-/** CLIENT UNBLOCK, for clients of all workers. */
+/** CLIENT UNBLOCK. The blocked client may belong to any worker. */
 
 import { ERR } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';

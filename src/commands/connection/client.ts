@@ -1,4 +1,7 @@
-/** CLIENT ID, INFO, LIST, SETNAME and the like. The shared client records have the connections of all workers. */
+/**
+ * CLIENT ID, INFO, LIST, SETNAME and similar subcommands. INFO and LIST read the shared client records, which cover the
+ * connections of all workers.
+ */
 
 import { ERR } from '../../engine/api/errors.ts';
 import { clientLine } from '../../engine/api/session/client-line.ts';
@@ -48,7 +51,10 @@ export function clientSetinfo(session: Session, args: Args, reply: ReplyWriter):
   reply.ok();
 }
 
-/** Adds the bytes of the running command if `info` is the session's own: records are updated only between batches. */
+/**
+ * If `info` describes the calling session, returns a copy that includes the buffer usage of the running command;
+ * otherwise returns `info`. This is needed because client records are updated only between batches.
+ */
 function withRunningCommand(session: Session, args: Args, info: ClientInfo): ClientInfo {
   if (info.id !== session.id) return info;
   let argumentBytes = 0;
@@ -57,7 +63,7 @@ function withRunningCommand(session: Session, args: Args, info: ClientInfo): Cli
   return { ...info, queryBytes: frameBytes, argumentBytes, totalBytes: info.totalBytes + frameBytes };
 }
 
-/** Updates the session's own record, so that the reply shows this command. */
+/** Updates the caller's client record, so that the reply shows the running command as its last command. */
 function refreshOwnRecord(session: Session, args: Args): void {
   session.server.clients.touch(session.record, session.nowMs, session.server.commands.lookup(args)!.id, session.db);
 }
@@ -96,7 +102,10 @@ export function clientList(session: Session, args: Args, reply: ReplyWriter): vo
   );
 }
 
-/** Returns true if a word follows the ids. The first id decides: Redis has no other filters beside ID. */
+/**
+ * Returns true if the IDs of CLIENT LIST ID are followed by another filter, which Valkey allows and Redis does not. If
+ * the first ID is not a number, returns false, so that the caller replies with Redis's error.
+ */
 function hasMoreFilters(args: Args): boolean {
   if (Number.isNaN(parseLong(args.buf, args.starts[3], args.ends[3]))) return false;
   for (let i = 4; i < args.count; i++) {
@@ -105,7 +114,7 @@ function hasMoreFilters(args: Args): boolean {
   return false;
 }
 
-/** The list is made as one string, so repeated ids must not multiply it without limit. */
+/** Limits repeated IDs in CLIENT LIST ID, because the reply is built as one string and each repetition adds a line. */
 const MAX_REPEATED_IDS = 10_000;
 
 /** Lists clients in the order of the given ids. An id given twice is listed twice. */
@@ -147,9 +156,9 @@ export function clientCapa(session: Session, args: Args, reply: ReplyWriter): vo
 const ENDPOINT_TYPES = ['internal-ip', 'internal-fqdn', 'external-ip', 'external-fqdn', 'none'];
 
 /**
- * Runs CLIENT MAINT_NOTIFICATIONS. Clients ask managed services for notifications about maintenance that moves them to
- * another address. A server that never moves has none to send, and says so by OK: clients that insist on an answer
- * would not connect otherwise.
+ * Runs CLIENT MAINT_NOTIFICATIONS, with which clients ask a managed service to announce maintenance that moves it to
+ * another address. Skein never sends such notifications, but replies OK, because clients that require the command would
+ * otherwise fail to connect.
  */
 export function clientMaintNotifications(_session: Session, args: Args, reply: ReplyWriter): void {
   const hasType = args.count === 5 && args.equalsIgnoreCase(3, 'moving-endpoint-type');

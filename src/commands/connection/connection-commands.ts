@@ -1,4 +1,4 @@
-/** Commands about the client's own connection. */
+/** Specs of the commands that manage the client's own connection. */
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
@@ -17,7 +17,7 @@ import { auth, echo, hello, ping, quit, reset, select } from './connection-state
 
 const command = commandFamily('connection', 'connection');
 
-/** Flags of commands that work in every state, also before authentication. */
+/** Flags for commands that are allowed in every server state, including before authentication. */
 const ALWAYS: FlagName[] = ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'];
 
 export const CONNECTION_COMMANDS: CommandSpec[] = [

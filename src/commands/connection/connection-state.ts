@@ -25,7 +25,10 @@ const NO_PASSWORD_SET =
 const HELLO_NOAUTH =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time';
 
-/** Answers the PING of a RESP2 client with subscriptions, which can read arrays only. */
+/**
+ * Replies to PING from a RESP2 client in subscribed mode. Such a client expects only arrays, so the reply is ['pong',
+ * message].
+ */
 function pingSubscriber(args: Args, reply: ReplyWriter): void {
   reply.array(2);
   reply.bulkText('pong');
@@ -34,8 +37,8 @@ function pingSubscriber(args: Args, reply: ReplyWriter): void {
 }
 
 /**
- * Returns the error for PING if the server is stuck, or null. Only a client's own PING asks about health: not one in a
- * script, a transaction or the stream of a master.
+ * Returns the error that PING reports if the server is stalled, or null. Only a PING sent directly by a client checks
+ * health; a PING in a script, in a transaction or from a master does not.
  */
 function healthError({ server, isExecuting, user }: Session): string | null {
   return isExecuting || user === server.users.server ? null : server.control.stuckError();
@@ -71,7 +74,10 @@ export function auth(session: Session, args: Args, reply: ReplyWriter): void {
   else reply.error(WRONG_PASSWORD);
 }
 
-/** Returns the options of HELLO as argument indexes (0 if absent), or an error text. */
+/**
+ * Parses the options of HELLO. Returns the argument indexes of the AUTH user name and of the SETNAME value (0 if
+ * absent), or an error message.
+ */
 function parseHello(args: Args): { user: number; name: number } | string {
   let user = 0;
   let name = 0;
@@ -160,7 +166,7 @@ export function reset(session: Session, _args: Args, reply: ReplyWriter): void {
 
 export function quit(session: Session, _args: Args, reply: ReplyWriter): void {
   session.closeAfterReply = true;
-  // Other clients cannot redirect invalidations to it any more.
+  // Mark the client as closing, so that other clients can no longer redirect invalidation messages to it.
   session.server.clients.setFlag(session.record, CLIENT_FLAG.closing, true);
   reply.ok();
 }

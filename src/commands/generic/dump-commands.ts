@@ -1,4 +1,4 @@
-/** DUMP, RESTORE and MIGRATE. */
+/** Specs of DUMP, RESTORE and RESTORE-ASKING. */
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import {

@@ -1,4 +1,4 @@
-/** DUMP and RESTORE, in Redis's format. */
+/** DUMP and RESTORE, which use Redis's RDB-based serialization format. */
 
 import { NEVER_FITS } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -85,7 +85,7 @@ function refuse(reply: ReplyWriter, text: string): false {
   return false;
 }
 
-/** Parses an int64, rounded beyond ±2^53. Returns null if the argument is not an int64. */
+/** Parses an int64 argument, losing precision beyond ±2^53. Returns null if the argument is not an int64. */
 function numberOf(args: Args, index: number): number | null {
   const big = parseInt64(args.buf, args.starts[index], args.ends[index]);
   return big === null ? null : Number(big);
@@ -118,7 +118,8 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     value.drop();
     return reply.error(formatError(value, version));
   }
-  // A payload may be compressed, so its length says nothing.
+  // Check the size of the decoded value against the limit. The payload length is no guide, because a payload may be
+  // compressed.
   const maxBytes = ctx.budget.maxValueBytes(ks);
   if (maxBytes < Number.POSITIVE_INFINITY && bytesOf(ks, value, reader) > maxBytes) {
     value.drop();
@@ -135,8 +136,8 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     ctx.counters[COUNTER.expiredKeys]++;
     return reply.ok();
   }
-  // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a
-  // newer version or without a checksum.
+  // Journal the decoded value instead of the payload if the payload could not be replayed: if its checksum is wrong
+  // (which DEBUG can allow), or if Redis 7.0 would reject it because of a newer RDB version or a missing checksum.
   const recordsValue = !isWhole || version > RDB_VERSION || hasNoChecksum(args.buf, end);
   if (recordsValue && !reservePayloadRecord(ctx, ks, 1, bytesOf(ks, value, reader), reply)) return value.drop();
   const oldType = replacedType(ks, old);
@@ -150,13 +151,16 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.ok();
 }
 
-/** Returns Redis's error for a payload that cannot be read. For a newer RDB version it adds what is unknown. */
+/**
+ * Returns Redis's error for a malformed payload. If the payload has a newer RDB version and uses something that Skein
+ * does not support, the message also names that.
+ */
 function formatError({ damage }: RdbValueReader, version: number): string {
   if (!isNewerRdbVersion(version) || !(damage instanceof UnknownRdbError)) return BAD_FORMAT;
   return `${BAD_FORMAT}: ${rdbVersionName(version)}: ${damage.message}. Copy the key as docs/guide/moving.md describes`;
 }
 
-/** Creates key argument 1, which must be absent, and returns its entry. */
+/** Creates the key in argument 1, which must not exist, with the decoded value. Returns the new entry. */
 function createKey(
   ctx: CommandContext,
   ks: Keyspace,
@@ -181,7 +185,7 @@ function bytesOf(ks: Keyspace, { type, block, root, encoding }: RdbValueReader, 
   return type === TYPE_STRING ? reader.sEnd - reader.sStart : ks.values.kind(type).memoryBytes(root, encoding, 0);
 }
 
-/** Records the same payload with an absolute expiry time and REPLACE. */
+/** Journals RESTORE with the original payload, REPLACE, and the expiry converted to an absolute time. */
 function journalRestored(ctx: CommandContext, args: Args, expiry: number): void {
   const effect = ctx.effect(1, expiry === NO_EXPIRY ? 5 : 6);
   effect.argText('RESTORE');

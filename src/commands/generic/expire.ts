@@ -1,4 +1,7 @@
-/** EXPIRE, TTL, their variants, and PERSIST. Records have absolute times; a time in the past is recorded as DEL. */
+/**
+ * EXPIRE, TTL, their variants, and PERSIST. An expiry is journaled with an absolute time, or as DEL if that time has
+ * already passed.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
@@ -19,7 +22,7 @@ const CONDITIONS: readonly [word: string, bit: number][] = [
   ['lt', LT],
 ];
 
-/** Parses the conditions from argument 3 on. Returns their bits, or -1 after an error reply. */
+/** Parses NX, XX, GT and LT starting at argument 3. Returns them as a bit mask, or -1 after an error reply. */
 function parseConditions(args: Args, reply: ReplyWriter): number {
   let bits = 0;
   for (let i = 3; i < args.count; i++) {
@@ -41,7 +44,10 @@ function parseConditions(args: Args, reply: ReplyWriter): number {
   return bits;
 }
 
-/** Returns true if a new expiry time meets the conditions. For GT and LT, a key without one expires at infinity. */
+/**
+ * Returns true if the conditions allow `expiry` to replace `current`. For GT and LT, a key without an expiry counts as
+ * having an infinite TTL.
+ */
 function isAllowed(conditions: number, expiry: number, current: number): boolean {
   if ((conditions & NX) !== 0 && current !== NO_EXPIRY) return false;
   if ((conditions & XX) !== 0 && current === NO_EXPIRY) return false;
@@ -58,8 +64,8 @@ function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, r
 }
 
 /**
- * Parses an expiry time that is not a safe integer. Skein stores them in 53 bits: one after the year 287396 becomes the
- * last one that can be stored. One that does not fit into 64 bits is an error, as in Redis.
+ * Slow path of `parseExpiry`, for a result that is not a safe integer. Skein stores expiry times in 53 bits, so a time
+ * after the year 287396 is clamped to the maximum. A time that overflows int64 is an error, as in Redis.
  */
 function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInt64(args.buf, args.starts[2], args.ends[2]);
@@ -75,7 +81,10 @@ function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number
   return given < 0n ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
 }
 
-/** Runs EXPIRE and its variants. Argument 2 of the command `name` counts units of `unitMs` from `baseMs` on. */
+/**
+ * Runs EXPIRE and its variants. The new expiry time is `baseMs` + argument 2 * `unitMs`. `name` is the command name for
+ * error messages.
+ */
 export function expire(
   ctx: CommandContext,
   args: Args,
@@ -100,7 +109,10 @@ export function expire(
   reply.integer(1);
 }
 
-/** Makes key argument 1, whose entry is `h`, expire at `expiry`. */
+/**
+ * Sets the expiry of key argument 1, whose entry is `h`, to `expiry` in Unix ms. Signals the change and journals
+ * PEXPIREAT.
+ */
 export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: number): void {
   ctx.ks.setExpiry(ctx.db, h, expiry);
   ctx.signalModified(1, GENERIC_EVENT.expire);
@@ -111,15 +123,15 @@ export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: nu
 }
 
 /**
- * Runs TTL and its variants. Replies with the time from `baseMs` to the expiry time, -1 if there is none, or -2 if
- * there is no key.
+ * Runs TTL and its variants. Replies with the expiry time minus `baseMs`, with -1 if the key has no expiry, or with -2
+ * if the key does not exist.
  */
 export function ttl(ctx: CommandContext, baseMs: number, inSeconds: boolean, reply: ReplyWriter): void {
   const h = ctx.findPeek(1);
   const expiry = h === 0 ? -2 : ctx.ks.expiryOf(h);
   if (expiry < 0) return reply.integer(expiry);
   const ms = expiry - baseMs;
-  // Seconds are rounded to the nearest one, as in Redis.
+  // Round to the nearest second, as Redis does.
   reply.integer(inSeconds ? Math.floor((ms + 500) / 1000) : ms);
 }
 

@@ -1,6 +1,6 @@
 /**
- * SCAN, KEYS, DBSIZE and RANDOMKEY on the snapshot of a connection. Its tables never change, so a cursor is shard *
- * 2^32 + bucket, and SCAN returns each key exactly once.
+ * SCAN, KEYS, DBSIZE and RANDOMKEY for a connection in CLIENT SNAPSHOT mode. The snapshot's hash tables never change,
+ * so the cursor is simply `shard * 2^32 + bucket`, and SCAN returns each key exactly once.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { reportedSpaces } from '../../engine/api/reported-shards.ts';
@@ -14,7 +14,10 @@ import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 
 const request = new ScanRequest(1);
 
-/** Opens the next key of the walk that had not expired. Returns false if there is none. */
+/**
+ * Advances the iterator to the next key that is neither expired nor internal, and loads that key into `keys`. Returns
+ * false at the end.
+ */
 function nextKey(ctx: CommandContext, { walk, keys }: ReadViewTable): boolean {
   for (let h = walk.next(); h !== 0; h = walk.next()) {
     keys.entry(h);
@@ -52,7 +55,10 @@ export function scanInView(ctx: CommandContext, args: Args, reply: ReplyWriter):
   reply.bulkTexts(names);
 }
 
-/** Adds the wanted keys of a bucket to `names`. Returns how much the bucket counts towards COUNT. */
+/**
+ * Appends the keys of a bucket that pass the MATCH and TYPE filters to `names`. Returns the amount to charge against
+ * COUNT: the number of keys visited, and at least 1.
+ */
 function scanBucket(ctx: CommandContext, table: ReadViewTable, bucket: number, names: string[]): number {
   let seen = 0;
   for (table.walk.onlyBucket(bucket); nextKey(ctx, table); seen++) {
@@ -75,7 +81,7 @@ export function dbsizeInView(ctx: CommandContext, _args: Args, reply: ReplyWrite
   reply.integer(tablesOf(ctx).reduce((keys, { walk, internalKeys }) => keys + walk.count - internalKeys, 0));
 }
 
-/** Runs RANDOMKEY on the snapshot: replies with a key of a random bucket, or of the next one that has any. */
+/** Runs RANDOMKEY on the snapshot. Picks a random key from the first non-empty bucket at or after a random position. */
 export function randomkeyInView(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const tables = tablesOf(ctx);
   const buckets = tables.reduce((sum, { walk }) => sum + walk.buckets, 0);

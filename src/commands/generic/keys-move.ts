@@ -1,8 +1,8 @@
 /**
  * RENAME, RENAMENX, COPY and MOVE.
  *
- * Within one shard the record is the command itself. Across shards the record is `DEL source` in the source's shard,
- * and the resulting value in the destination's shard (rule "closed records").
+ * Within one shard, the command itself is journaled. Across shards, the destination's shard journals the resulting
+ * value and, for a rename, the source's shard journals `DEL source` (rule "closed records").
  */
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
@@ -26,7 +26,7 @@ import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reade
 import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 
 const SAME_OBJECT = 'ERR source and destination objects are the same';
-/** The memory for an entry's header, expiry time and position in the expiry heap. */
+/** Extra memory to reserve for an entry's header, expiry time and slot in the expiry heap. */
 const ENTRY_SLACK_BYTES = 4096;
 
 function sameBytes(args: Args, a: number, b: number): boolean {
@@ -35,8 +35,8 @@ function sameBytes(args: Args, a: number, b: number): boolean {
 }
 
 /**
- * Reserves memory in `to` and in its journal for a copy of entry `h` of `from` at key argument 2. Returns false after
- * an error reply. The reader of a structure also reserves what it allocates.
+ * Reserves memory in keyspace `to`, and space in its journal, for copying entry `h` of `from` to key argument 2.
+ * Returns false after an error reply. For a collection, RdbValueReader later reserves its own allocations in addition.
  */
 function reserveCopy(
   ctx: CommandContext,
@@ -47,20 +47,21 @@ function reserveCopy(
   reply: ReplyWriter,
 ): boolean {
   const isString = from.typeOf(h) === TYPE_STRING;
-  // An estimate from samples would take one long element for the size of all.
+  // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
   const bytes = (isString ? from.valueBytes(h) : from.memoryOf(h, 0)) + args.length(2) + ENTRY_SLACK_BYTES;
   if (!to.reserve(bytes)) {
     reply.error(ERR.OOM);
     return false;
   }
   if (from === to) return true;
-  // A large structure is copied through one payload, and recorded as another.
+  // A large collection needs two serialized payloads: one for the copy and one for the journal record.
   return isString ? reserveRecord(ctx, to, 1, bytes, reply) : reservePayloadRecord(ctx, to, 1, bytes, reply, 2);
 }
 
 /**
- * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The entry `old` there (0 if absent) is removed: as
- * in Redis, the key is a new one. Returns false after an error reply; nothing has changed then.
+ * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The existing destination entry `old` (0 if absent)
+ * is removed first, so that the destination counts as a new key, as in Redis. Returns false after an error reply, in
+ * which case nothing has changed.
  */
 function writeCopy(
   ctx: CommandContext,
@@ -100,7 +101,8 @@ function writeCopy(
     return false;
   }
   if (outcome !== READ.ok) {
-    // The reader has freed what it allocated: nothing has changed, and the process can continue.
+    // The reader has freed its allocations and nothing has changed, so an error reply is safe and the process need not
+    // exit.
     reply.error(`ERR internal error: the value cannot be copied: ${value.damage?.message}`);
     return false;
   }
@@ -109,7 +111,9 @@ function writeCopy(
   return true;
 }
 
-/** Returns a copy of `block` in the arena `to`, where its memory must be reserved. */
+/**
+ * Copies `block` from arena `from` to arena `to` and returns the new handle. The caller must have reserved the memory.
+ */
 function copyBlock(from: Arena, block: number, to: Arena): number {
   const bytes = from.blockBytes(block);
   const copied = to.allocate(bytes);
@@ -119,8 +123,8 @@ function copyBlock(from: Arena, block: number, to: Arena): number {
 }
 
 /**
- * Throws if entry `h` of `from`, at key argument 1, can never fit the memory rule of key argument `arg` in database
- * `dbTo`.
+ * Throws if the destination (key argument `arg` in database `dbTo`) falls under a different memory rule than key
+ * argument 1, and entry `h` of `from` is too large to ever fit that rule.
  */
 function checkRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
   const { memoryRules: rules, args } = ctx;
@@ -160,8 +164,8 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
 }
 
 /**
- * Returns the database of COPY's option DB, or -1 without it. The last of several counts, as in `copy`, which reports
- * the errors.
+ * Returns the database number of COPY's DB option, or -1 if the option is absent. If it is repeated, the last one
+ * applies, as in `copy`. Does not validate the number; `copy` reports errors.
  */
 export function copyDatabase(args: Args): number {
   for (let i = args.count - 2; i >= 3; i--) {
@@ -214,7 +218,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   checkRule(ctx, ctx.ks, h, 1, dbTo);
   const [oldType, type] = [replacedType(ctx.ks, old), ctx.ks.typeOf(h)];
   if (old !== 0) ctx.ks.remove(dbTo, old);
-  // A key is in the same shard in every database.
+  // A key name maps to the same shard in every database, so MOVE is a rename within one keyspace.
   ctx.ks.rename(ctx.db, h, dbTo, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1]);
   ctx.signalModified(1, GENERIC_EVENT.move_from);
   ctx.signalModified(1, GENERIC_EVENT.move_to, 0, dbTo);
@@ -223,7 +227,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   reply.integer(1);
 }
 
-/** Records MOVE … REPLACE as DEL and MOVE, because only Valkey 9.2 and later know the option. */
+/** Journals MOVE … REPLACE as DEL followed by MOVE, because only Valkey 9.2 and later support the option. */
 function recordReplacingMove(ctx: CommandContext, { buf, starts, ends }: Args, dbTo: number): void {
   const deletion = ctx.effectIn(ctx.ks, dbTo, 2);
   deletion.argText('DEL');

@@ -1,8 +1,8 @@
 /**
  * SCAN, KEYS and RANDOMKEY.
  *
- * A cursor of SCAN is shard * 2^32 + the cursor of the shard's table (see HashTable.scan). An iteration covers shard
- * after shard; a key that exists from its first to its last call is returned at least once.
+ * A SCAN cursor is shard * 2^32 + the cursor within that shard's hash table (see HashTable.scan). An iteration visits
+ * the shards in order. A key that exists throughout the iteration is returned at least once.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -14,18 +14,22 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-/** RANDOMKEY reads all keys after this many expired ones that it may not remove, as on a replica. */
+/**
+ * RANDOMKEY falls back to a full scan after sampling this many keys that it can neither return nor delete, such as
+ * expired keys on a replica.
+ */
 const MAX_EXPIRED_DRAWS = 100;
 
 export const SHARD_STEP = 4294967296;
-/** One call can cover a whole database up to this size, under all latches. */
+/** The maximum number of keys for which a SCAN call latches all shards, so that it can finish the iteration at once. */
 const SMALL_DATABASE_KEYS = 1024;
 
 const request = new ScanRequest(1);
 const readRequest = (args: Args): string | null => request.parseCursor(args) ?? request.parseOptions(args);
 
 /**
- * Returns the shards that a SCAN call latches: that of its cursor, or all if the database has at most about COUNT keys.
+ * Chooses the latches for a SCAN call. Returns the cursor's shard, or SHARD_CHOICE.all if the database is small enough
+ * to be covered by about one call. Returns 0 if the arguments are invalid.
  */
 export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): number {
   if (readRequest(args) !== null) return 0;
@@ -41,20 +45,24 @@ function isUnlisted(ctx: CommandContext, ks: Keyspace, h: number): boolean {
   return ks.isInternal(h) || ctx.isHidden(ks, h);
 }
 
-/** Entries of the bucket under the cursor. */
+/** The entries of the hash table bucket that SCAN is currently visiting. */
 const bucket: number[] = [];
 const collect = (entry: number): void => {
   bucket.push(entry);
 };
 
 /**
- * Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only the workers' nodes need to know.
+ * Returns true if the client is connected to a per-worker node port and the pattern in argument `arg` contains a hash
+ * tag without wildcards. `arg` is 0 if there is no pattern. The result is the input for `isReported`.
  */
 export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
   return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.textPrefix(arg));
 }
 
-/** Returns the first shard from `shard` on that the command reports, or the number of shards. */
+/**
+ * Returns the first shard at or after `shard` whose keys this command reports to the client (see `isReported`), or the
+ * number of shards if there is none.
+ */
 export function nextReported(ctx: CommandContext, shard: number, isTagged: boolean): number {
   let next = shard;
   while (next < ctx.shards && !isReported(ctx, next, isTagged)) next++;
@@ -100,7 +108,10 @@ export function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
   reply.bulk(ks.kBuf, ks.kStart, ks.kEnd);
 }
 
-/** Calls `visit` for every entry of a database in some held shards; `visit` must not change anything. */
+/**
+ * Calls `visit` for every entry of database `db` in `spaces`. The caller must hold their latches, and `visit` must not
+ * modify them.
+ */
 export function forEachEntry(spaces: readonly Keyspace[], db: number, visit: (ks: Keyspace, h: number) => void): void {
   for (const ks of spaces) {
     const visitEntry = (h: number): void => visit(ks, h);
@@ -150,7 +161,8 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
 }
 
 /**
- * Replies with a random key that has not expired. RANDOMKEY falls back on this while expired keys cannot be removed.
+ * Replies with a random unexpired key, chosen by reservoir sampling over the whole database, or with null. This is
+ * RANDOMKEY's fallback when sampling keeps finding keys that it cannot return or delete.
  */
 function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;

@@ -7,10 +7,12 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
-/** A flag for each argument of the running DEL: 1 if the key existed. It is used if the keys are in several shards. */
+/**
+ * For each argument of the running DEL, 1 if the key existed. Used to build the per-shard records of a cross-shard DEL.
+ */
 let removedArgs = new Uint8Array(64);
 
-/** Writes one record per shard, with the keys of that shard only (rule "closed records"). */
+/** Journals one DEL per shard, containing only the keys deleted from that shard (rule "closed records"). */
 function effectRemovals(ctx: CommandContext, args: Args): void {
   for (let i = 0; i < ctx.heldCount; i++) {
     const shard = ctx.held[i];
@@ -26,7 +28,7 @@ function effectRemovals(ctx: CommandContext, args: Args): void {
   }
 }
 
-/** Runs DEL and UNLINK. They are the same, because the keyspace always frees large values in steps. */
+/** Runs DEL and UNLINK. The two are identical, because the keyspace always frees large values incrementally. */
 export function del(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (removedArgs.length < args.count) removedArgs = newArray(Uint8Array, args.count * 2);
   let removed = 0;
@@ -48,7 +50,7 @@ export function exists(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   reply.integer(found);
 }
 
-/** Runs TOUCH. It updates the access time also under CLIENT NO-TOUCH, because that is all it is for. */
+/** Runs TOUCH. It updates the access time even under CLIENT NO-TOUCH, because that is the purpose of the command. */
 export function touch(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let found = 0;
   for (let i = 1; i < args.count; i++) {

@@ -9,9 +9,9 @@ import { USAGE } from '../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { newEra } from '../../storage/shard/shard-versions.ts';
 
-/** The longest decimal text of a 64-bit integer. */
+/** The maximum length of a 64-bit integer in decimal notation. */
 const MAX_INTEGER_TEXT_BYTES = 20;
-/** Redis allocates strings up to this length together with their header: encoding embstr. */
+/** Redis reports the encoding `embstr` for strings up to this length, which it allocates together with their header. */
 const MAX_EMBSTR_BYTES = 44;
 
 const SWITCHING =
@@ -58,19 +58,25 @@ export function objectRefcount(ctx: CommandContext, _args: Args, reply: ReplyWri
   else reply.integer(1);
 }
 
-/** Runs OBJECT VERSION key. A missing key has a version, too: it may have existed in between. */
+/**
+ * Runs OBJECT VERSION key. A missing key also has a version, because it may have been created and deleted between two
+ * calls.
+ */
 export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const shard = ctx.shardOfArg[2];
   const hash = ctx.hashOf(2);
-  // Old versions are not kept, so the reply is one that equals no other.
+  // The key has changed since the connection's snapshot, and old versions are not stored. Reply with a random token
+  // that matches no other version.
   if (ctx.readView?.hasChanged(ctx, shard, ctx.db, hash, args.bytes(2)))
     return reply.bulkText(newEra(ctx.random32).toString(36));
   const versions = ctx.versions!;
   versions.switchOn();
   const h = ctx.findPeek(2);
-  // Keys and fields count as gone from their expiry time on, before they are removed.
+  // Include the number of unexpired parts, so that the version changes as soon as the key or a field expires, even
+  // before it is deleted.
   const parts = ctx.ks.unexpiredParts(h, ctx.expiryMs);
-  // Only a holder of the latch may begin an era, or count a field as expired.
+  // Starting a version era and accounting for expired fields both modify the shard, so they require the exclusive
+  // latch.
   if (!versions.shards[shard].hasEra || ctx.ks.fieldExpiries.firstExpiry(ctx.db) <= ctx.nowMs)
     ctx.ks.arena.mustBeWritable();
   reply.bulkText(`${versions.shards[shard].versionOf(hash, ctx.random32)}-${parts}`);

@@ -1,6 +1,6 @@
 /**
- * Patterns of BY and GET: the first star is replaced by the element, which gives the name of a string or, with
- * "->field" after the star, of a hash. The keys can be in any shard, so SORT holds all of them.
+ * The BY and GET patterns of SORT. The first `*` is replaced by the element, which yields the name of a string key or,
+ * if "->field" follows the `*`, of a hash. These keys can be in any shard, so SORT latches all shards.
  */
 
 import { newBuffer } from '../../../native-free-shm/system-room.ts';
@@ -15,9 +15,9 @@ const ARROW = Buffer.from('->', 'latin1');
 const STAR = 42;
 const HASH_SIGN = 35;
 
-/** One pattern, which can be parsed anew. The value in the v registers is valid until the next `lookUp`. */
+/** A BY or GET pattern, reusable through `parse`. The value in vBuf[vStart, vEnd) is valid until the next `lookUp`. */
 export class SortPattern {
-  /** The value that `lookUp` has found. */
+  /** The value found by the last `lookUp` is vBuf[vStart, vEnd). */
   vBuf: Buffer = Buffer.alloc(0);
   vStart = 0;
   vEnd = 0;
@@ -57,7 +57,7 @@ export class SortPattern {
     return h !== 0 && this.load(ctx, ctx.ks, h);
   }
 
-  /** Writes the name for an element to `key` and returns its length. */
+  /** Builds the key name for an element in `this.key` and returns its length. */
   private makeKey(bytes: Buffer, start: number, end: number): number {
     const { prefix, suffix } = this;
     const length = prefix.length + end - start + suffix.length;
@@ -68,9 +68,13 @@ export class SortPattern {
     return length;
   }
 
-  /** Finds the entry of `key` and sets `ctx.ks`. Returns 0 if the key is absent or expired. */
+  /**
+   * Looks up the key name in `this.key` and sets `ctx.ks` to its keyspace. Returns the entry, or 0 if it is absent or
+   * expired.
+   */
   private find(ctx: CommandContext, length: number): number {
-    // The replies that CLIENT ONCE keeps may come from databases that the user must not read.
+    // Hide the internal session keys of CLIENT ONCE: the replies stored in them may come from databases that this user
+    // must not read.
     if (isSessionKey(this.key, 0, length)) return 0;
     const shard = ctx.shardOfKey(this.key, 0, length);
     if (!ctx.holds(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);

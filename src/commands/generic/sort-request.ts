@@ -21,14 +21,14 @@ function hasStar(args: Args, i: number): boolean {
 export class SortRequest {
   isDescending = false;
   isAlpha = false;
-  /** True if BY has no star: the elements keep their order. */
+  /** True if a BY pattern contains no `*`, which disables sorting. */
   isUnsorted = false;
-  /** The argument index of the pattern of BY, or 0 if there is none with a star. */
+  /** The argument index of the BY pattern, or 0 if there is no BY pattern that contains `*`. */
   by = 0;
   /** Argument indexes of the patterns of GET. */
   readonly gets: number[] = [];
   start = 0;
-  /** The count of LIMIT. A negative one means all elements. */
+  /** The count of LIMIT. A negative count means all elements. */
   count = -1;
   /** The argument index of the key of STORE, or 0 without STORE. */
   store = 0;
@@ -72,8 +72,8 @@ export class SortRequest {
 }
 
 /**
- * Returns the name of the first option that reads keys which only the elements name (GET, or BY with a star), or null.
- * It passes over those whose pattern `isAllowed`.
+ * Returns the first option ('GET' or 'BY') that may read keys whose names are derived from the elements, or null if
+ * there is none. BY counts only if its pattern contains `*`. Options whose pattern satisfies `isAllowed` are skipped.
  */
 function unnamedKeysOption(args: Args, isAllowed?: (pattern: string) => boolean): string | null {
   for (let i = FIRST_OPTION; i + 1 < args.count; i += 1 + valuesOf(args, i)) {
@@ -98,7 +98,10 @@ export function sortReadsUnnamedKeys(args: Args): string | null {
   return option === null ? null : `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;
 }
 
-/** Returns the shards that SORT latches: all if a pattern has a star, because it refers to keys in any shard. */
+/**
+ * Chooses the latches for SORT: all shards if a BY or GET pattern contains `*`, because it can refer to keys in any
+ * shard; otherwise only the shards of the key arguments.
+ */
 export function sortShards(args: Args): number {
   for (let i = FIRST_OPTION; i < args.count; i++) {
     const isPattern = args.equalsIgnoreCase(i, 'by') || args.equalsIgnoreCase(i, 'get');
@@ -108,14 +111,15 @@ export function sortShards(args: Args): number {
   return SHARD_CHOICE.keys;
 }
 
-/** Returns the number of arguments that option `i` has. */
+/** Returns the number of values that follow the option keyword at argument `i`. */
 function valuesOf(args: Args, i: number): number {
   if (args.equalsIgnoreCase(i, 'limit')) return 2;
   return args.equalsIgnoreCase(i, 'by') || args.equalsIgnoreCase(i, 'get') || args.equalsIgnoreCase(i, 'store') ? 1 : 0;
 }
 
 /**
- * Writes the key arguments of SORT to `out`: the source, and the destination of the last STORE. Returns their number.
+ * Writes the argument indexes of SORT's keys to `out`: the source, and the destination of the last STORE. Returns the
+ * number of keys.
  */
 export function sortKeys(args: Args, out: Int32Array): number {
   out[0] = 1;

@@ -28,7 +28,7 @@ const request = new SortRequest();
 const by = reused(new SortPattern());
 const gets: SortPattern[] = reused([]);
 const cursor = reused(new SetCursor());
-/** The elements; without ALPHA their scores are the weights by which they are sorted. */
+/** The elements to sort. Without ALPHA, each element's score is its numeric sort weight. */
 const elements = new ScoreCollector();
 /** The weights for BY with ALPHA, indexed like the elements. A score of 0 means that the element has no weight. */
 const weights = new ScoreCollector();
@@ -37,7 +37,7 @@ const results = new ScoreCollector();
 let from = 0;
 let to = 0;
 
-/** Runs SORT, or SORT_RO if `mayStore` is false. It is not reentrant, because its buffers belong to the module. */
+/** Runs SORT, or SORT_RO if `mayStore` is false. Not reentrant, because it uses module-level buffers. */
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
   ctx.budget.hold(request.gets.length * HEAP_BYTES_PER_PATTERN);
@@ -49,7 +49,8 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   if (type !== TYPE_LIST && type !== TYPE_SET && type !== TYPE_SORTED_SET) return reply.error(ERR.WRONGTYPE);
   let { isUnsorted, isAlpha, by: byArg } = request;
   if (isUnsorted && type === TYPE_SET && (request.store !== 0 || ctx.inScript)) {
-    // A set has no order, but a stored result, or one that a script gets, must be deterministic.
+    // Sort the set lexicographically anyway. A set has no defined order, but a result that is stored or returned to a
+    // script must be deterministic.
     isUnsorted = false;
     isAlpha = true;
     byArg = 0;
@@ -69,7 +70,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   if (gets.length > KEPT_GETS) gets.length = KEPT_GETS;
 }
 
-/** Copies the elements of entry `h`. */
+/** Copies the elements of the list, set or sorted set in entry `h` to `elements`. */
 function load(ks: Keyspace, h: number, type: number, isBackwards: boolean): void {
   const root = ks.structure(h);
   const encoding = ks.encodingOf(h);
@@ -93,22 +94,23 @@ function load(ks: Keyspace, h: number, type: number, isBackwards: boolean): void
   }
 }
 
-/** Applies LIMIT to `count` elements. */
+/** Sets `from` and `to` by applying the LIMIT option to `count` elements. */
 function limit(count: number): void {
   from = Math.min(Math.max(request.start, 0), count);
   to = request.count < 0 ? count : Math.min(from + request.count, count);
 }
 
 /**
- * Returns the limit for the copied weights. Elements may repeat, and each gets a copy of its weight. Without
- * repetitions the copies are no larger than the data.
+ * Returns the maximum number of bytes of BY weights that SORT may copy. A list can repeat an element, and each
+ * occurrence gets its own copy of the weight. Without duplicates the copies cannot exceed the size of the data set, so
+ * the limit is that size plus an allowance.
  */
 function maxWeightBytes(ctx: CommandContext): number {
   if (ctx.isRecord) return Number.POSITIVE_INFINITY;
   return ctx.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), MAX_REPEATED_WEIGHT_BYTES);
 }
 
-/** Sorts the elements. Returns null, or an error. */
+/** Looks up or parses the weights and sorts `elements`. Returns an error message, or null on success. */
 function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean): string | null {
   weights.clear();
   const maxBytes = isAlpha && byArg !== 0 ? maxWeightBytes(ctx) : 0;
@@ -134,12 +136,14 @@ function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: bool
     scores[i] = numberIn(bytes, start, end);
     if (Number.isNaN(scores[i])) return NOT_NUMBERS;
   }
-  // With ALPHA all scores are 0, so the comparison of ties decides alone.
+  // With ALPHA all scores are 0, so the tie-breaking comparator alone determines the order.
   elements.sortBy(isAlpha && byArg !== 0 ? compareWeights : elements.compareMembers, request.isDescending, to);
   return null;
 }
 
-/** Parses a number like C's strtod: leading blanks are allowed, and an empty text is 0. */
+/**
+ * Parses a number like C's strtod: leading whitespace is skipped, a NUL byte ends the string, and an empty string is 0.
+ */
 function numberIn(bytes: Buffer, start: number, end: number): number {
   for (let i = start; i < end; i++) if (bytes[i] === 0) end = i;
   if (start === end) return 0;
@@ -169,7 +173,7 @@ function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
   }
 }
 
-/** Collects the result; what GET does not find becomes an empty string. */
+/** Collects the result in `results`. A value that a GET pattern does not find becomes an empty string. */
 function collectResult(ctx: CommandContext): void {
   const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
@@ -188,7 +192,10 @@ function collectResult(ctx: CommandContext): void {
   }
 }
 
-/** Stores the result as a list. Its value is recorded, because the command can read keys of other shards. */
+/**
+ * Stores the result as a list. The list is journaled instead of the command, because SORT can read keys of other
+ * shards.
+ */
 function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   collectResult(ctx);
   const { count, memberBytes, bytes, starts, lengths } = results;

@@ -1,4 +1,6 @@
-/** Coordinates, distances and units in the arguments of the geo commands. Each function sends its own error reply. */
+/**
+ * Parsers for the coordinates, distances and units in geo command arguments. Each parser writes its own error reply.
+ */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -37,7 +39,7 @@ function fixed(n: number): string {
   return Math.abs(n) < 1e21 ? n.toFixed(6) : `${BigInt(n)}.000000`;
 }
 
-/** Returns the unit in argument `index`, in meters, or NaN after an error reply. */
+/** Parses the unit in argument `index`. Returns the number of meters per unit, or NaN after an error reply. */
 export function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   if (args.equalsIgnoreCase(index, 'm')) return 1;
   if (args.equalsIgnoreCase(index, 'km')) return 1000;
@@ -60,8 +62,8 @@ export function radiusArgument(args: Args, index: number, shape: GeoShape, reply
 const MAX_VERTICES = 2 ** 31 - 1;
 
 /**
- * Reads the number of vertices and their coordinates from argument `index` on. Returns the number of arguments it took,
- * or 0 after an error reply.
+ * Parses the vertex count and the coordinates of BYPOLYGON, starting at argument `index`, into `shape`. Returns the
+ * number of arguments consumed, or 0 after an error reply.
  */
 export function polygonArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): number {
   const count = rangeArgument(args, index, -MAX_VERTICES, MAX_VERTICES, reply, 'ERR invalid number of vertices');

@@ -44,7 +44,7 @@ function count(anySince?: string): CommandDocArgument {
 const ORDER = optional(oneOf('order', token('ASC'), token('DESC')));
 const DETAILS = [optionalToken('WITHCOORD'), optionalToken('WITHDIST'), optionalToken('WITHHASH')];
 
-/** The centre and the shape of GEOSEARCH. */
+/** The arguments of GEOSEARCH that specify the centre and the shape of the search area. */
 const SHAPE = [
   optional(
     oneOf('from', { ...MEMBER, token: 'FROMMEMBER' }, { ...block('fromlonlat', ...POINT), token: 'FROMLONLAT' }),
@@ -70,8 +70,8 @@ function storedKey(keyword: string, begin: number): KeySpec {
 }
 
 /**
- * Describes one of the older GEORADIUS commands. `centre` is between key and radius. With `stores` it takes STORE and
- * STOREDIST.
+ * Builds the spec of a deprecated GEORADIUS command. `centre` lists the arguments between the key and the radius. If
+ * `stores` is true, the command accepts STORE and STOREDIST.
  */
 function radiusSearch(
   name: string,

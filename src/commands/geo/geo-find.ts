@@ -1,4 +1,4 @@
-/** GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS commands: one search whose arguments have different forms. */
+/** GEOSEARCH, GEOSEARCHSTORE and the deprecated GEORADIUS commands. They share one search and differ only in syntax. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -18,28 +18,31 @@ import { boxArgument, pointArgument, polygonArgument, radiusArgument, refuse } f
 
 const ORDER = { none: 0, ascending: 1, descending: 2 } as const;
 
-/** The form of a command's arguments. */
+/** Describes the argument syntax of one geo search command. */
 export interface SearchForm {
   /** Argument index of the searched key. */
   readonly source: number;
   /** Argument index of the first option. */
   readonly options: number;
-  /** The centre is given by longitude and latitude after the key, by a member after it, or by options. */
+  /**
+   * How the centre is specified: as longitude and latitude after the key, as a member after the key, or by FROMMEMBER
+   * or FROMLONLAT.
+   */
   readonly centre: 'point' | 'member' | 'options';
   /**
-   * What the command stores: nothing, the result at key argument 1, or the result at the key of an option STORE or
-   * STOREDIST.
+   * Whether the command stores its result: never, always (at key argument 1), or only at the key of a STORE or
+   * STOREDIST option.
    */
   readonly stores: 'never' | 'always' | 'by option';
 }
 
 const NO_MEMBER = 'ERR could not decode requested zset member';
-/** Members at the same distance stay in the order in which they were found. */
+/** Tie-breaking comparator that keeps members at the same distance in the order in which they were found. */
 const keepOrder = (): number => 0;
 
 /**
- * The request, and the members that it finds: `collector` has them with their distances in meters, `scores` has their
- * own scores.
+ * Parses and executes a geo search. `collector` holds the matching members with their distances in meters, and `scores`
+ * holds their geohash scores at the same indexes.
  */
 class GeoFinder {
   readonly shape = new GeoShape();
@@ -87,7 +90,7 @@ class GeoFinder {
     if (form.centre === 'point') {
       if (!pointArgument(args, 2, this.centre, reply)) return false;
     } else {
-      // Without the key only the options are checked.
+      // If the key does not exist, skip the member and the radius; only the options are validated.
       if (ctx.entry === 0) return true;
       if (!memberPoint(ctx, args, 2, this.centre)) return refuse(reply, NO_MEMBER);
     }
@@ -100,7 +103,7 @@ class GeoFinder {
     this.shape.latitude = this.centre.latitude;
   }
 
-  /** Reads an option without arguments. Returns false if argument `i` is not one. */
+  /** Parses an option that takes no value. Returns false if argument `i` is not such an option. */
   private parsePlain(args: Args, i: number): boolean {
     if (args.equalsIgnoreCase(i, 'withdist')) this.withDistance = true;
     else if (args.equalsIgnoreCase(i, 'withhash')) this.withHash = true;
@@ -112,7 +115,10 @@ class GeoFinder {
     return true;
   }
 
-  /** Reads an option with arguments. Returns the number of words it took, or 0 after an error reply. */
+  /**
+   * Parses any other option at argument `i`. Returns the number of arguments consumed, including the keyword, or 0
+   * after an error reply.
+   */
   private parseOption(ctx: CommandContext, args: Args, i: number, form: SearchForm, reply: ReplyWriter): number {
     const left = args.count - i - 1;
     if (left >= 1 && args.equalsIgnoreCase(i, 'count')) {
@@ -144,7 +150,7 @@ class GeoFinder {
       this.storesDistances = true;
       return 1;
     }
-    // A polygon has its own centre.
+    // BYPOLYGON defines both the centre and the shape, so no other FROM or BY option may follow it.
     if (this.shape.polygon !== null) return refuse(reply, ERR.SYNTAX) ? 1 : 0;
     if (left >= 1 && !this.hasPoint && args.equalsIgnoreCase(i, 'frommember')) {
       this.hasMember = true;
@@ -239,7 +245,8 @@ class GeoFinder {
   }
 
   /**
-   * Returns the found members, sorted by the scores that they get at the destination: distances, or their own scores.
+   * Returns the matching members for STORE, sorted by the scores that they get in the destination: their distances with
+   * STOREDIST, otherwise their geohash scores.
    */
   storedResult(): ScoreCollector {
     const found = this.collector;
@@ -258,23 +265,25 @@ class GeoFinder {
 
 const finder = new GeoFinder();
 
-/** Runs any of the search commands. `form` tells which. */
+/** Runs GEOSEARCH, GEOSEARCHSTORE or a GEORADIUS command, as described by `form`. */
 export function search(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): void {
   if (!typedRead(ctx, form.source, TYPE_SORTED_SET, reply) || !finder.parse(ctx, args, form, reply)) return;
   finder.find(ctx);
   if (finder.storeKey === 0) return finder.reply(reply);
   const event = form.stores === 'always' ? SORTED_SET_EVENT.geosearchstore : SORTED_SET_EVENT.georadiusstore;
   const result = finder.storedResult();
-  // Redis 7 does not know BYPOLYGON, and its sine may differ in the last bit.
+  // Journal the result instead of the command if Redis 7 could not reproduce it: Redis 7 does not support BYPOLYGON,
+  // and its sine function, on which distances depend, may differ in the last bit.
   const isForeign = finder.shape.polygon !== null || finder.storesDistances;
-  // A name that only looks like such a number does no harm.
+  // Also journal the result if an argument is a hexadecimal number, which Valkey rejects. A member or key name that
+  // merely looks like one is a harmless false positive.
   const mayDiffer = isForeign || hasHexadecimal(args, form.source + 1, args.count);
   storeCollected(ctx, args, finder.storeKey, result, event, mayDiffer, reply, result.count);
 }
 
 /**
- * Finds the keys of GEORADIUS and GEORADIUSBYMEMBER: the searched one, and the one after the last STORE or STOREDIST. A
- * key may itself be called `store`.
+ * Returns the key finder for GEORADIUS and GEORADIUSBYMEMBER, whose options start at argument `options`. It reports the
+ * searched key and the key after the last STORE or STOREDIST. That key may itself be named `store`.
  */
 export function storingKeys(options: number): (args: Args, out: Int32Array) => number {
   return (args, out) => {

@@ -40,8 +40,8 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 }
 
 /**
- * Decodes the position of member argument `arg` in the sorted set of the last look-up. Returns false if there is no
- * such member.
+ * Decodes the coordinates of the member in argument `arg` into `into`, using the sorted set in `ctx.entry`. Returns
+ * false if the key or the member does not exist.
  */
 export function memberPoint(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
   const { ks, entry } = ctx;

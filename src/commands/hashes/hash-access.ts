@@ -1,4 +1,6 @@
-/** Shared by the hash commands: open, create and store a hash, reply with its values, reserve memory. */
+/**
+ * Helpers for the hash commands: opening, creating and storing a hash, replying with its values, and reserving memory.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -11,24 +13,24 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_FIELD_BYTES } from '../../storage/types/hashes/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 
-// V8 compiles a module's own constants as immediate values.
+// Local copies of imported constants: V8 inlines a module's own constants as immediate values.
 const HASH = TYPE_HASH;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const MAX_FIELD = MAX_FIELD_BYTES;
 const LIST = 0;
 const FIELD_TOO_LONG = `ERR field is too long: ${MAX_FIELD_BYTES} bytes at most`;
-/** The memory that is reserved for every write command suffices for this much growth. */
+/** The default memory reservation of every write command covers up to this many new pairs and bytes. */
 const FREE_PAIRS = 64;
 const FREE_BYTES = 64 * 1024;
 /**
- * One command removes at most this many expired fields, so that it stays short. It does not see the others, which
- * maintenance removes.
+ * The maximum number of expired fields that one command deletes, to bound its latency. Any remaining expired fields are
+ * invisible to the command, and maintenance deletes them later.
  */
 const MAX_EXPIRED_FIELDS = 1024;
 
 /**
- * Looks up key argument 1 for reading, removes its expired fields and opens its hash; `ctx.entry` is 0 if it is absent.
- * Returns false after a WRONGTYPE reply.
+ * Looks up key argument 1 for reading, deletes its expired fields and opens the hash. Afterwards `ctx.entry` is 0 if
+ * the key does not exist. Returns false after a WRONGTYPE reply.
  */
 export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedRead(ctx, 1, HASH, reply)) return false;
@@ -36,14 +38,17 @@ export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   return true;
 }
 
-/** Works like readHash, for a write. */
+/** Like `readHash`, but looks the key up for writing. */
 export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, HASH, reply)) return false;
   if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) removeLapsed(ctx);
   return true;
 }
 
-/** Removes the expired fields of the open hash, and its key if they were the last. A hash of a view stays as it is. */
+/**
+ * Deletes the expired fields of the open hash, and the key if no field remains. Does nothing in a read view (CLIENT
+ * SNAPSHOT).
+ */
 function removeLapsed(ctx: CommandContext): void {
   if (ctx.readView !== null) return;
   const { ks } = ctx;
@@ -60,7 +65,7 @@ export function openHash(ctx: CommandContext): Hashes {
   return hashes;
 }
 
-/** Makes the open hash the value of key argument 1, which is absent. */
+/** Creates key argument 1, which must not exist, with the open hash as its value, and sets `ctx.entry`. */
 export function createHash(ctx: CommandContext, args: Args): void {
   const { ks } = ctx;
   const { root, encoding } = ks.values.hashes;
@@ -70,8 +75,8 @@ export function createHash(ctx: CommandContext, args: Args): void {
 }
 
 /**
- * Stores the new root of the open hash of `ctx.entry`, or removes the key if the hash is empty. Call it after a change
- * that is already signalled.
+ * Writes the open hash's root and encoding back to `ctx.entry`, and deletes the key if the hash is empty. If the change
+ * may have emptied the hash, signal the change first, so that its keyspace event precedes `del`.
  */
 export function storeHash(ctx: CommandContext): void {
   const { ks, entry, db } = ctx;
@@ -93,8 +98,9 @@ export function replyValueAt(ctx: CommandContext, hashes: Hashes, position: numb
 }
 
 /**
- * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is
- * not 0. Returns false after an error reply: out of memory, or a field is too long. Fields are every `step` arguments.
+ * Reserves memory for adding `pairs` field-value pairs. The fields are at arguments `first`, `first + step`, and so on.
+ * If `ctx.entry` is not 0, the hash must be open. Returns false after an error reply, if memory is insufficient or a
+ * field is too long.
  */
 export function reserveForPairs(
   ctx: CommandContext,

@@ -16,7 +16,7 @@ const NOT_FINITE_BY = 'ERR value is NaN or Infinity';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
 const LIST_PAIR_BYTES = 16;
 
-/** The new value before it is stored. A long double may have thousands of digits. */
+/** Scratch buffer for the decimal form of the new value. A long double can have thousands of digits. */
 const digits = Buffer.alloc(8192);
 
 /** Returns the position of the field in argument 2, or 0 if it is absent or expired. */
@@ -37,7 +37,7 @@ function storeDigits(ctx: CommandContext, hashes: Hashes, args: Args, length: nu
   ctx.signalModified(1, event);
 }
 
-/** Journals the new value and expiry time of the field. */
+/** Journals the field's new value as HSET, followed by HPEXPIREAT unless `expiry` is negative. */
 function journalSet(ctx: CommandContext, args: Args, length: number, expiry: number): void {
   const effect = ctx.effect(1, 4);
   effect.argText('HSET');
@@ -73,15 +73,16 @@ export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     : addBig(hashes, present !== 0 && !lapsed, big ?? BigInt(by), reply);
   if (length < 0 || !reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
   storeDigits(ctx, hashes, args, length, HASH_EVENT.hincrby);
-  // A replay would find the expired field alive.
+  // Journal the result if the field had expired: fields do not expire during replay, so HINCRBY would add to the old
+  // value.
   if (lapsed) journalSet(ctx, args, length, -1);
   if (Number.isSafeInteger(sum)) reply.integer(sum);
   else reply.bigInteger(BigInt(digits.toString('latin1', 0, length)));
 }
 
 /**
- * Adds `by` to the loaded value in int64 and writes the sum to `digits`. Returns its length, or -1 after an error
- * reply.
+ * Adds `by` to the loaded field value using int64 arithmetic, and writes the sum to `digits`. Returns the length of the
+ * sum in bytes, or -1 after an error reply.
  */
 function addBig(hashes: Hashes, isPresent: boolean, by: bigint, reply: ReplyWriter): number {
   const value = isPresent ? parseInt64(hashes.vBuf, hashes.vStart, hashes.vEnd) : 0n;

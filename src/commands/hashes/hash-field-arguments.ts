@@ -1,6 +1,6 @@
 /**
- * `FIELDS numfields field …` and the expiry times of fields, with Redis's checks. Each function sends its own error
- * reply.
+ * Parsers for `FIELDS numfields field …` and for field expiry times, with the same validation as in Redis. Each parser
+ * writes its own error reply.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -15,8 +15,9 @@ const MISCOUNTED = 'ERR The `numfields` parameter must match the number of argum
 const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
- * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments
- * follow. Returns the count, or 0 after an error reply. The first group is at `at` + 2.
+ * Parses the keyword FIELDS at argument `at` and the count after it, and checks that exactly that many groups of `step`
+ * arguments follow, starting at `at` + 2. Returns the count, or 0 after an error reply. `notPositive` is the error
+ * message for an invalid count.
  */
 export function fieldCount(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   if (at >= args.count || !args.equalsIgnoreCase(at, 'fields')) {
@@ -26,7 +27,7 @@ export function fieldCount(args: Args, at: number, step: number, notPositive: st
   return countAfter(args, at, step, notPositive, reply);
 }
 
-/** Works like `fieldCount`, whatever the word at `at` is. */
+/** Like `fieldCount`, but does not check that argument `at` is the keyword FIELDS. */
 export function countAfter(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
   if (!(count > 0)) {
@@ -42,11 +43,11 @@ export function countAfter(args: Args, at: number, step: number, notPositive: st
 
 const MAX_FIELDS = 2 ** 31 - 1;
 
-/** The `FIELDS numfields …` block of commands that have options before and behind it. */
+/** Parses the `FIELDS numfields …` block of commands that allow options both before and after it. */
 export class FieldBlock {
   /** The argument index of FIELDS, or 0 while it has not been found. */
   at = 0;
-  /** Number of groups of arguments, which begin at `at` + 2. */
+  /** The number of fields, or of field-value pairs. The first starts at argument `at` + 2. */
   count = 0;
 
   /**
@@ -74,7 +75,7 @@ function refuse(reply: ReplyWriter, error: string): 0 {
   return 0;
 }
 
-/** Returns `baseMs` plus argument `at` in units of `unitMs`, an expiry time in unix ms, or NaN after an error reply. */
+/** Parses a field expiry time. Returns `baseMs` + argument `at` * `unitMs` in Unix ms, or NaN after an error reply. */
 export function fieldExpiry(
   ctx: CommandContext,
   args: Args,
@@ -95,7 +96,7 @@ export function fieldExpiry(
   }
   const expiry = given * unitMs + baseMs;
   if (expiry <= MAX_FIELD_EXPIRY_MS) return expiry;
-  // Valkey accepts all times of 64 bits. Like those of keys, they are kept up to 2^53 ms.
+  // A record may come from Valkey, which accepts any 64-bit time. Clamp it to 2^53 ms, as for key expiry times.
   if (ctx.isRecord) return Math.min(expiry, Number.MAX_SAFE_INTEGER);
   reply.error(invalidExpireTime(name));
   return Number.NaN;

@@ -1,9 +1,9 @@
 /**
- * Expiry times of single fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and
- * HPEXPIRETIME.
+ * Hash field expiration: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
  *
- * They reply with a number for each field: -2 no such field, -1 no expiry time, 0 condition not met, 1 done, 2 deleted
- * because the expiry time has passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
+ * The reply contains one number per field. The status codes are: -2 no such field, -1 no expiry, 0 condition not met, 1
+ * done, 2 deleted because the expiry time has passed. Changes are journaled as HPEXPIREAT, HPERSIST and HDEL of the
+ * affected fields.
  */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
@@ -30,7 +30,7 @@ const DELETED = 2;
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';
 const NOT_POSITIVE_EXPIRE = 'ERR Parameter `numFields` should be greater than 0';
 
-/** The result for each field argument; used by one command at a time. */
+/** Stores a result code for each field argument of the running command. Reused by the next command. */
 export class FieldOutcomes {
   private codes = new Int8Array(64);
   private count = 0;
@@ -56,8 +56,8 @@ export class FieldOutcomes {
   }
 
   /**
-   * Journals `NAME key [expiry-time] [FIELDS n] field …` for the fields with this outcome. The fields are every `step`
-   * arguments.
+   * Journals `name key [expiry] [FIELDS n] field …` for the fields whose outcome is `code`, if there are any. A
+   * negative `expiry` is omitted. The fields are at arguments `first`, `first + step`, and so on.
    */
   journal(
     ctx: CommandContext,
@@ -88,7 +88,7 @@ export class FieldOutcomes {
 
 const outcomes = new FieldOutcomes();
 
-/** Returns the condition at argument `at`, or 0. */
+/** Returns NX, XX, GT or LT if argument `at` names that condition, otherwise 0. */
 function conditionAt(args: Args, at: number): number {
   if (args.equalsIgnoreCase(at, 'nx')) return NX;
   if (args.equalsIgnoreCase(at, 'xx')) return XX;
@@ -97,8 +97,8 @@ function conditionAt(args: Args, at: number): number {
 }
 
 /**
- * Reads a condition, which may be before or behind the fields. Returns it, 0 if there is none, or -1 after an error
- * reply.
+ * Parses the FIELDS block into `block`, and the optional condition before or after it. Returns the condition, 0 if
+ * there is none, or -1 after an error reply.
  */
 function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): number {
   let condition = 0;
@@ -119,8 +119,8 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
 }
 
 /**
- * Returns true if a field with the expiry time `present` meets the condition. A field without one counts as expiring
- * infinitely late.
+ * Returns true if `condition` allows `expiry` to replace the field's current expiry time `present`. For GT and LT, a
+ * field without an expiry counts as having an infinite TTL.
  */
 function isAllowed(condition: number, expiry: number, present: number): boolean {
   switch (condition) {
@@ -171,8 +171,8 @@ export function expireFields(
 }
 
 /**
- * Reserves memory for `count` expiry times in the open hash, whose encoding may have to change. Returns false after an
- * error reply. The fields are every `step` arguments from `first` on.
+ * Reserves memory for setting the expiry of `count` fields of the open hash, including a possible change of encoding.
+ * The fields are at arguments `first`, `first + step`, and so on. Returns false after an OOM reply.
  */
 export function reserveForExpiries(
   ctx: CommandContext,
@@ -183,10 +183,10 @@ export function reserveForExpiries(
   reply: ReplyWriter,
 ): boolean {
   const { hashes } = ctx.ks.values;
-  // A field that gets an expiry time moves to a longer block.
+  // Adding an expiry time reallocates the field in a larger block. Try a cheap upper bound for those blocks first.
   if (ctx.reserve(hashes.growthBytes(count, hashes.embeddedBytes(count)))) return true;
-  // That bound is some KiB for each field, too high for many short ones, so measure them. A new value is stored first,
-  // and then moved.
+  // The upper bound of several KiB per field is too high for many short fields, so measure the actual entries. A new
+  // value (HSETEX) counts twice, because it is first stored and then reallocated.
   let bytes = step * (args.ends[args.count - 1] - args.starts[first]);
   for (let arg = first; arg < first + count * step; arg += step)
     bytes += hashes.entryBytes(args.buf, args.starts[arg], args.ends[arg]);
@@ -210,8 +210,8 @@ function expireField(
 }
 
 /**
- * Sets the expiry time of the field in argument `arg`, which is at `position`; deletes the field if the expiry time has
- * passed.
+ * Sets the expiry time of the field in argument `arg`, which is at `position`, and returns DONE. If that time has
+ * already passed, deletes the field instead and returns DELETED.
  */
 export function giveExpiry(
   ctx: CommandContext,
@@ -263,7 +263,7 @@ export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   replyOutcomes(count, reply);
 }
 
-/** Removes the expiry time of the field in argument `arg`. */
+/** Removes the expiry of the field in argument `arg`. Returns DONE, NO_EXPIRY_SET or NO_FIELD. */
 export function persistField(hashes: Hashes, args: Args, arg: number): number {
   const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   if (position === 0) return NO_FIELD;

@@ -25,7 +25,10 @@ const EXPIRED = -3;
 const DONE = 1;
 const DELETED = 2;
 
-/** Redis makes a hash of fields whose time has passed, and deletes it at once. Here only its events happen. */
+/**
+ * The keyspace events of an HSETEX on a missing key whose expiry time has already passed. Redis creates the hash and
+ * deletes it immediately; Skein only emits the same events.
+ */
 const EVENTS_OF_BRIEF_HASH = [LIFE_EVENT.new, HASH_EVENT.hset, HASH_EVENT.hdel, GENERIC_EVENT.del];
 
 const outcomes = new FieldOutcomes();
@@ -39,7 +42,7 @@ class FieldOptions {
   keepsExpiries = false;
   onlyNew = false;
   onlyPresent = false;
-  /** NX and XX of Valkey 9.1 are about the key. */
+  /** The options NX and XX (Valkey 9.1), which test whether the key exists, not the fields. */
   onlyNewKey = false;
   onlyPresentKey = false;
 
@@ -115,7 +118,7 @@ class FieldOptions {
     }
     const expiry = fieldExpiry(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
     if (Number.isNaN(expiry)) return false;
-    // 0 is NO_TIME; an expiry time of 1 has passed as well.
+    // Map an expiry time of 0 to 1, because 0 means NO_TIME. Both times are in the past.
     this.expiry = Math.max(expiry, 1);
     return true;
   }
@@ -139,7 +142,8 @@ function replyValue(ctx: CommandContext, args: Args, arg: number, reply: ReplyWr
 
 export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!writeHash(ctx, reply)) return;
-  // Valkey 9.1 accepts any word in place of FIELDS, and keeps it in its record.
+  // Do not check the keyword in a record: Valkey 9.1 accepts any argument in place of FIELDS and propagates it
+  // unchanged.
   const count = (ctx.isRecord ? countAfter : fieldCount)(args, 2, 1, NOT_POSITIVE, reply);
   if (count === 0) return;
   if (ctx.entry === 0) return replyValues(ctx, args, 4, count, reply);
@@ -147,7 +151,7 @@ export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   outcomes.open(count);
   reply.array(count);
   for (let i = 0; i < count; i++) {
-    // A repeated field is absent the second time.
+    // Look up and delete one field at a time, so that a repeated field is absent the second time.
     const position = hashes.find(args.buf, args.starts[4 + i], args.ends[4 + i]);
     outcomes.put(i, position === 0 ? NO_FIELD : DELETED);
     if (position === 0) {
@@ -181,14 +185,18 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   outcomes.open(count);
   reply.array(count);
   for (let i = 0; i < count; i++) {
-    // A repeated field is absent the second time if its expiry time has passed.
+    // Reply and update one field at a time: if the new expiry time has passed, a repeated field is absent the second
+    // time.
     replyValue(ctx, args, first + i, reply);
     outcomes.put(i, changeExpiry(ctx, hashes, args, first + i, expiry));
   }
   settleExpiries(ctx, args, expiry, first, 1);
 }
 
-/** Sets the expiry time of the field in argument `arg`, or removes it (NO_TIME). */
+/**
+ * Sets the expiry time of the field in argument `arg`, or removes it if `expiry` is NO_TIME. Returns the field's result
+ * code.
+ */
 function changeExpiry(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, expiry: number): number {
   if (expiry === NO_TIME) return persistField(hashes, args, arg);
   const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
@@ -240,8 +248,8 @@ function conditionHolds(ctx: CommandContext, hashes: Hashes, args: Args, first: 
 }
 
 /**
- * Deletes the fields instead of setting them, because the expiry time has passed. The events are those of setting and
- * then deleting them.
+ * Handles an HSETEX whose expiry time has already passed: deletes the fields instead of setting them. Emits the same
+ * keyspace events as setting and then deleting them would.
  */
 function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   for (let i = 0; i < pairs; i++) {
@@ -284,8 +292,8 @@ function setPairs(
 }
 
 /**
- * Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old expiry times of fields that
- * had expired.
+ * Journals HSETEX without its conditions and with an absolute expiry time. With KEEPTTL, also journals HPERSIST for the
+ * fields that had already expired, so that a replay does not keep their old expiry times.
  */
 function journalPairs(
   ctx: CommandContext,

@@ -1,5 +1,6 @@
 /**
- * HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all positions.
+ * HRANDFIELD. A small number of distinct fields is chosen by rejection sampling, a large number by a partial
+ * Fisher-Yates shuffle of all field positions.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -10,10 +11,10 @@ import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;
-/** Distinct fields are drawn one by one if the hash has more than this many times as many. */
+/** Rejection sampling is used if the hash contains more than this many times the requested number of fields. */
 const SPARSE = 3;
 
-/** The positions of the fields that the running call draws from. */
+/** The positions of the fields from which the running command samples. */
 const positions: number[] = [];
 
 export function hrandfield(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -77,7 +78,7 @@ function replyRepeated(
   drawRepeatedly(reply, mark, count, () => replyField(ctx, hashes, draw(ctx, hashes), withValues, reply));
 }
 
-/** Replies with `count` distinct fields out of `live`. */
+/** Replies with `count` distinct random fields. `live` is the number of unexpired fields, and is at least `count`. */
 function replyDistinct(
   ctx: CommandContext,
   hashes: Hashes,

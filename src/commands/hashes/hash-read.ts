@@ -62,7 +62,7 @@ export function replyAll(ctx: CommandContext, parts: number, reply: ReplyWriter)
   else replyTable(ctx, hashes, parts, reply);
 }
 
-/** Replies with the elements of a hash in a listpack, which must not be empty. */
+/** Replies with the fields, values or both (`parts`) of a non-empty, listpack-encoded hash. Writes no array header. */
 export function replyList({ list, root }: Hashes, parts: number, reply: ReplyWriter): void {
   replyListpack(list, root, list.first(root), list.count(root), reply, parts);
 }

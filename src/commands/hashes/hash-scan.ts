@@ -1,4 +1,4 @@
-/** How HSCAN walks a hash. */
+/** The hash iterator that HSCAN passes to `scanMembers`. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { PART } from '../../engine/api/listpack-replies.ts';

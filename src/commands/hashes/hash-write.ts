@@ -8,7 +8,7 @@ import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
-// V8 compiles a module's own constants as immediate values.
+// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const WRONG_ARITY_HSET = "ERR wrong number of arguments for 'hset' command";
 const WRONG_ARITY_HMSET = "ERR wrong number of arguments for 'hmset' command";
@@ -41,7 +41,7 @@ function setPairs(ctx: CommandContext, args: Args, first: number, pairs: number,
   return added;
 }
 
-/** Opens a new hash with the encoding and size that fit the pairs from argument `first` on. */
+/** Creates and opens an empty hash whose encoding and capacity suit the `pairs` pairs starting at argument `first`. */
 export function openNew(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   const { buf, starts, ends } = args;
   let bytes = 0;
@@ -55,8 +55,8 @@ export function openNew(ctx: CommandContext, hashes: Hashes, args: Args, first: 
 }
 
 /**
- * Sets the field in argument `field` to argument `value`. Returns true if the field is new. With `keeps` it keeps its
- * expiry time.
+ * Sets the field in argument `field` to argument `value`. Returns true if the field is new. If `keepsExpiry` is true,
+ * an existing field keeps its expiry time.
  */
 export function setPair(
   ctx: CommandContext,
@@ -92,7 +92,10 @@ export function hsetnx(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   reply.integer(1);
 }
 
-/** Journals the new value of a field that had expired: a replay would find it alive, and HSETNX would do nothing. */
+/**
+ * Journals HSETNX of an expired field as HSET. Fields do not expire during replay, so a replayed HSETNX would do
+ * nothing.
+ */
 function journalSet(ctx: CommandContext, args: Args, field: number, value: number): void {
   const effect = ctx.effect(1, 4);
   effect.argText('HSET');
@@ -102,8 +105,8 @@ function journalSet(ctx: CommandContext, args: Args, field: number, value: numbe
 }
 
 /**
- * Runs HDEL. It also removes expired fields, without counting them, so that a replay, in which nothing expires, removes
- * the same keys.
+ * Runs HDEL. Named fields that have expired are also deleted, but not counted in the reply. This matches a replay, in
+ * which nothing expires, so both end up deleting the same fields and keys.
  */
 export function hdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!writeHash(ctx, reply)) return;

@@ -47,7 +47,7 @@ function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean 
     return false;
   }
   storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
-  // Redis has no event for this change.
+  // Count the conversion as a change, but emit no keyspace event, because Redis has none for it.
   ctx.dirty++;
   const { args } = ctx;
   ctx.signalKeyEvent(ks, ctx.db, args.buf, args.starts[2], args.ends[2], null);
@@ -78,7 +78,10 @@ const TESTED_ELEMENTS = 100_000;
 /** The allowed relative error of an estimate: five standard errors. */
 const TOLERANCE = (5 * 1.04) / Math.sqrt(REGISTERS);
 
-/** Runs PFSELFTEST: compares dense registers with an array, and estimates with known cardinalities. */
+/**
+ * Runs PFSELFTEST. Checks dense register access against a plain array, and checks estimates against known
+ * cardinalities.
+ */
 export function pfselftest(_session: Session, _args: Args, reply: ReplyWriter): void {
   const model = new Uint8Array(REGISTERS);
   scratch.clear();

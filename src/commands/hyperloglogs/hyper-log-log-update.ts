@@ -76,7 +76,10 @@ export function pfadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.integer(outcome === RAISE.raised ? 1 : 0);
 }
 
-/** Adds the elements from argument `first` on to the scratch value. Returns a RAISE. */
+/**
+ * Adds the elements starting at argument `first` to `scratch`. Returns RAISE.raised if a register changed, RAISE.kept
+ * if none did, or RAISE.damaged if the value is corrupt.
+ */
 function addToScratch(ctx: CommandContext, args: Args, first: number): number {
   const max = ctx.ks.values.limits.hllSparseMaxBytes;
   let outcome: number = RAISE.kept;
@@ -89,7 +92,7 @@ function addToScratch(ctx: CommandContext, args: Args, first: number): number {
   return outcome;
 }
 
-/** Makes the scratch value the value of key argument `arg`, without a cached cardinality. */
+/** Stores `scratch` as the value of key argument `arg`, with its cached cardinality invalidated. */
 function storeScratch(ctx: CommandContext, arg: number, old: number): void {
   scratch.forgetCardinality();
   storeBytes(ctx, arg, scratch.buf, scratch.length, KEEP_EXPIRY, old, true);
@@ -114,7 +117,7 @@ function addToDense(ctx: CommandContext, args: Args, h: number): number {
 function addToSparse(ctx: CommandContext, args: Args, h: number): number {
   const { ks } = ctx;
   const { buf, starts, ends, count } = args;
-  // Most elements change no register: copy the value only when one does.
+  // Most elements change no register, so copy the value to `scratch` only at the first element that does.
   for (let i = 2; i < count; i++) {
     register.locate(buf, starts[i], ends[i]);
     const height = sparseRegister(ks.vBuf, ks.vStart, ks.vEnd, register.index);
@@ -145,7 +148,10 @@ export function pfcount(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   replyCardinality(cardinality, reply);
 }
 
-/** Replies with a cardinality. Only forged registers give more than 2^53; 2^63 and more becomes -2^63. */
+/**
+ * Replies with a cardinality. Only forged registers yield an estimate above 2^53. An estimate of 2^63 or more is
+ * returned as -2^63.
+ */
 function replyCardinality(cardinality: number, reply: ReplyWriter): void {
   if (Number.isSafeInteger(cardinality)) reply.integer(cardinality);
   else reply.bigInteger(BigInt.asIntN(64, BigInt(Math.min(cardinality, 2 ** 63))));

@@ -64,7 +64,7 @@ function popper(name: string, summary: string, atTail: boolean): CommandSpec {
 const moveKeys: KeySpec[] = [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'RW', 'insert')];
 const moveArguments = [keyArgument('source', 0), keyArgument('destination', 1)];
 
-/** The optional arguments of LMOVEM and BLMOVEM that say how many elements move, and in which order. */
+/** The optional arguments of LMOVEM and BLMOVEM that specify how many elements are moved, and in which order. */
 export const HOW_MANY = optional(
   block(
     'how-many',

@@ -1,4 +1,4 @@
-/** The two ends of a list, and what follows a removal of elements. */
+/** Helpers for the list commands: parsing LEFT and RIGHT, the keyspace events for each end, and finishing a removal. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { GENERIC_EVENT, type KeyEvent, LIST_EVENT } from '../../storage/keyspace/key-events.ts';

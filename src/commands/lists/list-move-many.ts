@@ -1,10 +1,11 @@
 /**
- * LMOVEM, and the part of it that BLMOVEM uses. The elements are taken first and then added, also within one list.
+ * LMOVEM, and the code that BLMOVEM shares with it. All elements are read before any is pushed, even if the source and
+ * the destination are the same list. With the source `a b c d`, the destination then starts with:
  *
- *   source  a b c d     LEFT LEFT 2, BULK   a b  in front of the destination: the order of the source
- *                       LEFT LEFT 2, OBO    b a  as if they were moved one by one
+ *   LEFT LEFT COUNT 2 BULK   a b   (the order of the source)
+ *   LEFT LEFT COUNT 2 OBO    b a   (as if moved one by one)
  *
- * The journal gets a pop and a push, because Redis 7 does not know the command.
+ * The move is journaled as a pop and a push, because Redis 7 does not support the command.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -19,7 +20,7 @@ import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
-/** The memory reserved for new nodes and the growth of the table, besides the elements. */
+/** Memory to reserve for new list nodes and hash table growth, in addition to the elements. */
 const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** The arguments of LMOVEM and BLMOVEM. */
@@ -29,12 +30,11 @@ export class MoveManyRequest {
   count = 1;
   /** If true, nothing is moved unless the source has at least `count` elements. */
   isExact = false;
-  /** If true, the elements arrive in the opposite order. */
+  /** True if the elements are in the reverse of their source order in the destination. */
   isReversed = false;
 
   /**
-   * Parses the arguments. `options` is the index of the argument behind the required ones. Returns false after an error
-   * reply.
+   * Parses the arguments. `options` is the index of the first optional argument. Returns false after an error reply.
    */
   read(args: Args, options: number, reply: ReplyWriter): boolean {
     const fromTail = tailArgument(args, 3);
@@ -55,7 +55,7 @@ export class MoveManyRequest {
     return true;
   }
 
-  /** Returns how many of the `length` elements of the source are moved. */
+  /** Returns the number of elements to move from a source list of `length` elements. */
   moved(length: number): number {
     return this.isExact && length < this.count ? 0 : Math.min(this.count, length);
   }
@@ -66,12 +66,12 @@ function refuse(reply: ReplyWriter): false {
   return false;
 }
 
-/** The moved elements, as they stand in the source. */
+/** A copy of the elements being moved, in source order. */
 const block = new ScoreCollector();
 
 /**
- * Moves elements from key argument 1 to 2, and replies with them. Returns false without a reply if there are too few,
- * and after an error reply.
+ * Moves elements from key argument 1 to key argument 2 and replies with them. Returns false if nothing was moved:
+ * either the source has too few elements and no reply was written, or an error reply was written.
  */
 export function moveMany(ctx: CommandContext, args: Args, request: MoveManyRequest, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, TYPE_LIST, reply) || ctx.entry === 0) return false;
@@ -92,7 +92,8 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
   }
   if (!reserveRecord(ctx, ks, count, block.memberBytes, reply)) return false;
   replyBlock(request.isReversed, reply);
-  // A list that moves as a whole gets the elements first: it would lose its expiry time if it became empty.
+  // When a whole list is moved onto itself, push before removing. Otherwise the list would become empty, and the key
+  // would be deleted and lose its expiry time.
   if (isSame && count === length) {
     push(ctx, target, request.toTail, request.isReversed);
     remove(ctx, source, request, request.toTail ? 0 : count, count);
@@ -107,7 +108,10 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
   return true;
 }
 
-/** Copies `count` elements of the open list from `index` on, because both lists change. */
+/**
+ * Copies `count` elements of the open list, starting at `index`, to `block`. A copy is needed because both lists
+ * change.
+ */
 function collect(ctx: CommandContext, arg: number, index: number, count: number): void {
   const { lists } = ctx.spaces[ctx.shardOfArg[arg]].values;
   block.clear();
@@ -120,7 +124,7 @@ function collect(ctx: CommandContext, arg: number, index: number, count: number)
   }
 }
 
-/** Visits the elements as they stand in the destination, or with `backwards` the other way round. */
+/** Calls `element` with the byte range of each element in `block`, in source order, or in reverse if `backwards`. */
 function visit(backwards: boolean, element: (start: number, end: number) => void): void {
   const { count, starts, lengths } = block;
   for (let i = 0; i < count; i++) {
@@ -134,7 +138,7 @@ function replyBlock(isReversed: boolean, reply: ReplyWriter): void {
   visit(isReversed, (start, end) => reply.bulk(block.bytes, start, end));
 }
 
-/** Adds the block to the list at key argument 2, whose entry is `h`. Creates the list if `h` is 0. */
+/** Pushes the elements in `block` to the list at key argument 2, whose entry is `h`. Creates the list if `h` is 0. */
 function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boolean): void {
   const ks = ctx.space(2);
   const { lists } = ks.values;
@@ -142,7 +146,7 @@ function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boole
   if (h === 0) lists.create(count, memberBytes, memberBytes + count * 2);
   else lists.open(ks.structure(h), ks.encodingOf(h));
   lists.expect(count, memberBytes);
-  // At the head the last element comes first.
+  // When pushing to the head, push the last element first, so that the elements end up in the intended order.
   visit(isReversed === toTail, (start, end) => lists.push(!toTail, block.bytes, start, end));
   if (h === 0 && count > 1) lists.cutNew();
   const { root, encoding } = lists;
@@ -168,8 +172,8 @@ function effectPush(ctx: CommandContext, args: Args, toTail: boolean, isReversed
 }
 
 /**
- * Journals the removal of the old elements of a list that was moved as a whole. They are behind or in front of the new
- * ones.
+ * Journals an LTRIM that removes the original elements after a whole list was moved onto itself. It keeps the `count`
+ * elements that were just pushed.
  */
 function effectTrim(ctx: CommandContext, args: Args, toTail: boolean, count: number): true {
   const effect = ctx.effect(1, 4);

@@ -1,4 +1,4 @@
-/** LMOVE and RPOPLPUSH; `moveElement` also serves BLMOVE and BRPOPLPUSH. */
+/** LMOVE and RPOPLPUSH. BLMOVE and BRPOPLPUSH also use `moveElement`. */
 
 import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -12,10 +12,10 @@ import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts'
 import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';
 
-/** The memory reserved for a new node and the growth of the table, besides the element. */
+/** Memory to reserve for a new list node and hash table growth, in addition to the element. */
 const MOVE_CAPACITY_BYTES = 512 * 1024;
 
-/** A copy of the moved element, because both lists change. */
+/** A copy of the element being moved. A copy is needed because both lists change. */
 let carried = Buffer.alloc(256);
 
 /**
@@ -65,7 +65,7 @@ export function moveElement(
   return true;
 }
 
-/** Copies the element at an end into `carried` and returns its length. */
+/** Copies the first or last element of the source list into `movedElement` and returns its length. */
 function carry(ctx: CommandContext, from: number, source: number, fromTail: boolean): number {
   const ks = ctx.space(from);
   const { lists } = ks.values;
@@ -94,7 +94,7 @@ function rotate(ctx: CommandContext, h: number, bytes: number, fromTail: boolean
   lists.open(ks.structure(h), ks.encodingOf(h));
   lists.push(!toTail, carried, 0, bytes);
   const count = lists.length();
-  // If the copy is at the same end, the old element is next to it.
+  // If the copy was pushed to the end that is being popped, the original is now the second element from that end.
   const last = toTail ? count - 2 : count - 1;
   const first = toTail ? 0 : 1;
   lists.removeRange(fromTail ? last : first, 1);
@@ -109,7 +109,7 @@ export function lmove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   move(ctx, args, fromTail, toTail, reply);
 }
 
-/** Moves an element from key argument 1 to key argument 2. The reply is null if there is none. */
+/** Runs LMOVE or RPOPLPUSH from key argument 1 to key argument 2. Replies with null if the source does not exist. */
 export function move(ctx: CommandContext, args: Args, fromTail: boolean, toTail: boolean, reply: ReplyWriter): void {
   const mark = reply.mark();
   if (!moveElement(ctx, args, 1, 2, fromTail, toTail, reply) && reply.mark() === mark) reply.null();

@@ -11,12 +11,12 @@ import { LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import { pushEvent } from './list-end.ts';
 
 const INDEX_OUT_OF_RANGE = 'ERR index out of range';
-/** The memory that is reserved for every write command covers this growth. */
+/** The default memory reservation of every write command covers growth up to this size. */
 const SMALL_GROWTH_BYTES = 640 * 1024;
 
 /**
- * Adds an element at an end of the list at key argument `arg`, whose entry is `h`, or creates the list if `h` is 0. The
- * caller has reserved memory, and the bytes are not in that list.
+ * Pushes buf[start, end) to the list at key argument `arg`, whose entry is `h`, and creates the list if `h` is 0. The
+ * caller must have reserved memory, and the bytes must not lie within that list.
  */
 export function pushBytes(
   ctx: CommandContext,
@@ -36,7 +36,7 @@ export function pushBytes(
   link(ctx, arg, h);
 }
 
-/** Makes the open list the value of key argument `arg`. */
+/** Stores the open list as the value of key argument `arg`, creating the key if `h` is 0. */
 function link(ctx: CommandContext, arg: number, h: number): void {
   const ks = ctx.space(arg);
   const { lists } = ks.values;
@@ -69,7 +69,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
   reply.integer(count);
 }
 
-/** Reserves memory for this many more elements. Returns false after an error reply. */
+/** Reserves memory for `elements` more elements of `bytes` bytes in total. Returns false after an OOM reply. */
 function reserveFor(ctx: CommandContext, elements: number, bytes: number, reply: ReplyWriter): boolean {
   const need = ctx.ks.values.lists.growthBytes(elements, bytes);
   if (need <= SMALL_GROWTH_BYTES || ctx.reserve(need)) return true;
@@ -104,7 +104,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (h === 0) return reply.error(ERR.NO_SUCH_KEY);
   let index = longArgument(args, 2, reply);
   if (Number.isNaN(index)) return;
-  // Redis and Valkey use only the low 32 bits of the index, and pass the command on as it came.
+  // Truncate the index in a record: Redis and Valkey use only its low 32 bits, but propagate the command unchanged.
   if (ctx.isRecord && index !== (index | 0)) index = Number(BigInt.asIntN(32, BigInt(args.text(2))));
   const { ks } = ctx;
   const { lists } = ks.values;
@@ -113,7 +113,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!reserveFor(ctx, 1, args.length(3), reply)) return;
   const { buf, starts, ends } = args;
   lists.open(ks.structure(h), ks.encodingOf(h));
-  // Redis also counts the new element as an additional one here.
+  // Choose the encoding as if the element were added rather than replaced, as Redis does.
   lists.expect(1, args.length(3));
   lists.seek(index);
   lists.replace(buf, starts[3], ends[3]);

@@ -59,7 +59,7 @@ export function lrange(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   replyElements(lists, last - first + 1, reply);
 }
 
-/** Replies with `left` elements from the cursor on; the list has at least as many. */
+/** Replies with `left` elements starting at the cursor. The list must contain at least that many from there. */
 function replyElements(lists: Lists, left: number, reply: ReplyWriter): void {
   for (;;) {
     left = replyListpack(lists.list, lists.node, lists.at, left, reply);
@@ -71,7 +71,7 @@ function replyElements(lists: Lists, left: number, reply: ReplyWriter): void {
 /** Options of LPOS. */
 class PositionOptions {
   rank = 1;
-  /** The value of COUNT, or -1 without it: then the reply is the first match alone. */
+  /** The value of COUNT, or -1 if the option is absent, in which case the reply is only the first match. */
   count = -1;
   /** The max number of elements to compare, or 0 for all. */
   maxCompared = 0;
@@ -100,7 +100,7 @@ class PositionOptions {
   }
 }
 
-/** Parses an int64 except -2^63, rounded beyond ±2^53. Returns NaN after an error reply. */
+/** Parses the RANK of LPOS: any int64 except -2^63, losing precision beyond ±2^53. Returns NaN after an error reply. */
 function rankArgument(args: Args, index: number, reply: ReplyWriter): number {
   const rank = parseInt64(args.buf, args.starts[index], args.ends[index]);
   if (rank === null || rank === -(2n ** 63n)) {

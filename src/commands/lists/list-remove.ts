@@ -1,4 +1,4 @@
-/** LPOP, RPOP, LMPOP, LREM and LTRIM, and the parts of them that BLPOP, BRPOP and BLMPOP use. */
+/** LPOP, RPOP, LMPOP, LREM and LTRIM, and the helpers that BLPOP, BRPOP and BLMPOP share with them. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -15,8 +15,8 @@ import { popEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';
 
 /**
- * Removes `count` elements from an end of the list of the last look-up, that of key argument `arg`, and replies with
- * them. The list has at least as many.
+ * Pops `count` elements from the list in `ctx.entry`, which belongs to key argument `arg`, and replies with them,
+ * without an array header. The list must contain at least `count` elements.
  */
 export function popElements(
   ctx: CommandContext,
@@ -75,7 +75,7 @@ export class PopManyRequest {
   atTail = false;
   count = 1;
 
-  /** Reads the arguments from `index` on, where the number of keys is. Returns false after an error reply. */
+  /** Parses the arguments starting at `index`, which holds `numkeys`. Returns false after an error reply. */
   read(args: Args, index: number, reply: ReplyWriter): boolean {
     this.keys = atLeastArgument(args, index, 1, reply, 'ERR numkeys should be greater than 0');
     if (Number.isNaN(this.keys)) return false;
@@ -98,7 +98,9 @@ function refuse(reply: ReplyWriter): false {
   return false;
 }
 
-/** Replies to LMPOP from the first of its keys that exists. Returns false if none does, and after an error reply. */
+/**
+ * Pops from the first existing key of LMPOP and replies. Returns false if no key exists, or after a WRONGTYPE reply.
+ */
 function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, reply: ReplyWriter): boolean {
   for (let i = 0; i < request.keys; i++) {
     const arg = request.firstKey + i;
@@ -111,8 +113,8 @@ function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, repl
 }
 
 /**
- * Pops from the list of the last look-up, that of key argument `arg`; replies with key and elements, and journals the
- * pop.
+ * Pops from the list in `ctx.entry`, which belongs to key argument `arg`. Replies with the key and the elements, and
+ * journals the pop.
  */
 export function replyPopped(
   ctx: CommandContext,
@@ -165,7 +167,7 @@ export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   reply.integer(removed);
 }
 
-/** Removes matches from the tail to the head and returns their number. */
+/** Removes up to `wanted` elements that equal argument 3, searching from the tail. Returns the number removed. */
 function removeBackwards(ctx: CommandContext, args: Args, wanted: number): number {
   const { lists } = ctx.ks.values;
   const { buf, starts, ends } = args;
@@ -178,7 +180,10 @@ function removeBackwards(ctx: CommandContext, args: Args, wanted: number): numbe
   return removed;
 }
 
-/** Removes a range of the open list. Long ranges are freed in steps, like deleted keys. */
+/**
+ * Removes `count` elements of the open list, starting at `index`. A long range is freed incrementally, like a deleted
+ * key.
+ */
 function cutRange(ks: Keyspace, index: number, count: number): void {
   const cut = ks.values.lists.cutRange(index, count);
   if (cut !== 0) ks.values.drop(TYPE_LIST, cut, LIST_ENCODING.quick);

@@ -16,7 +16,7 @@ const PATTERN: CommandDocArgument = { name: 'pattern', type: 'pattern' };
 const CHANNEL = text('channel');
 const SHARD_CHANNEL = text('shardchannel');
 const MESSAGE = text('message');
-/** The documented argument for each TOPIC. */
+/** The COMMAND DOCS argument for each kind of subscription, indexed by TOPIC. */
 const TOPIC_ARGUMENTS = [CHANNEL, PATTERN, SHARD_CHANNEL];
 
 /** Returns the key specs for shard channels, which have hash slots like keys, but are not keys. */

@@ -16,7 +16,10 @@ const NO_CAPACITY = 'OOM there is no room for another subscription';
 const SUBSCRIBED = ['subscribe', 'psubscribe', 'ssubscribe'];
 const UNSUBSCRIBED = ['unsubscribe', 'punsubscribe', 'sunsubscribe'];
 
-/** Returns the number of subscriptions for a reply: channels and patterns together, or shard channels. */
+/**
+ * Returns the subscription count that a (UN)SUBSCRIBE reply reports: the number of shard channels for that topic,
+ * otherwise the number of channels plus patterns.
+ */
 function countOf(session: Session, topic: number): number {
   const { subscriptions } = session;
   if (subscriptions === null) return 0;
@@ -24,8 +27,8 @@ function countOf(session: Session, topic: number): number {
 }
 
 /**
- * Subscribes to the names from argument 1 on, with a push for each. A name that is too long refuses all; a lack of
- * capacity keeps the earlier ones.
+ * Subscribes to the channels or patterns in the arguments, and writes a push reply for each. If any name is too long,
+ * nothing is subscribed. If memory runs out, the subscriptions made so far remain.
  */
 export function subscribe(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   const { pushes } = session.server;
@@ -44,7 +47,10 @@ export function subscribe(session: Session, args: Args, topic: number, reply: Re
   recordCounts(session);
 }
 
-/** Unsubscribes from the given names, or from all of the topic if there are none. It writes at least one push. */
+/**
+ * Unsubscribes from the given channels or patterns or, without arguments, from all of this topic. Always writes at
+ * least one push reply.
+ */
 export function unsubscribe(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   session.answersByPush = true;
   const named: string[] = [];
@@ -66,7 +72,7 @@ export function unsubscribe(session: Session, args: Args, topic: number, reply: 
   recordCounts(session);
 }
 
-/** Updates the numbers in CLIENT LIST. */
+/** Updates the subscription counts in the shared client record, which CLIENT LIST shows. */
 function recordCounts(session: Session): void {
   const [channels, patterns, shardChannels] = session.subscriptions?.byTopic ?? [];
   session.server.clients.subscribed(session.record, channels?.size ?? 0, patterns?.size ?? 0, shardChannels?.size ?? 0);
@@ -82,7 +88,8 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
   if (isDeferred && receivers > 0) transactionMessages.add(isShard, buf, starts[1], ends[1], starts[2], ends[2]);
   reply.integer(receivers);
   if (remoteLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
-  // Replicas get it over the bus, too.
+  // Forward the message to the other nodes. It is not propagated separately, because replicas also receive it over the
+  // bus.
   remoteLog.append(
     isShard ? EVENT.shardMessage : EVENT.message,
     -1,
@@ -98,8 +105,8 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
 }
 
 /**
- * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one worker's
- * node does: the one that would count it as a key.
+ * Returns true if the session's node should report this channel or pattern. With one node port per worker, cluster
+ * clients sum the replies of all nodes, so only the node that would count a key of the same name reports it.
  */
 function isCounted({ share, server }: Session, buf: Buffer, start: number, end: number): boolean {
   return share === null || share.counts[shardOfSlot(slotOf(buf, start, end), server.shards)];
@@ -125,7 +132,10 @@ export function countPatterns(session: Session, _args: Args, reply: ReplyWriter)
   else reply.integer(countNames(session, TOPIC.pattern, null, null));
 }
 
-/** Replies with the subscribed names of a topic that match the pattern in argument 2, or with all without one. */
+/**
+ * Replies with the subscribed names of a topic that match the pattern in argument 2, or with all names if there is no
+ * pattern.
+ */
 export function replyChannels(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'PUBSUB'));
   const mark = reply.mark();

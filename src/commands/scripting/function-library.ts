@@ -1,6 +1,7 @@
 /**
- * FUNCTION and its subcommands. Libraries are data: a command that changes them runs under all latches and is recorded
- * in the journals of all shards as one transaction (rule "closed records"). A replay uses the records of shard 0 only.
+ * FUNCTION and its subcommands. Function libraries are part of the data set: a command that changes them holds all
+ * latches and is journaled in all shards as one transaction (rule "closed records"). A replay applies only the records
+ * of shard 0.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -32,14 +33,15 @@ function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void 
   ctx.dirty++;
 }
 
-/** Returns true while another shard than shard 0 replays a record, which shard 0 has too. */
+/** Returns true if a shard other than shard 0 is replaying this record. Shard 0 has the same record and applies it. */
 function isRepeated(ctx: CommandContext): boolean {
   return ctx.replaysRecords && ctx.held[0] !== 0;
 }
 
 /**
- * Returns true if another worker's node may have loaded this very code. A cluster client sends a library to each node,
- * and these nodes share their libraries, so the same code is no conflict.
+ * Returns true if the client is connected to a per-worker node port and a library with identical code is already
+ * loaded. A cluster client sends a library to every node, but these nodes share their libraries, so the repetition is
+ * not a conflict.
  */
 function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   if (!ctx.isAtNode) return false;
@@ -49,7 +51,10 @@ function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   return typeof named !== 'string' && store.libraries.get(named.name)?.equals(code) === true;
 }
 
-/** Returns the limit in bytes for `LoadedLibraries.add`, or null (no limit) for a master's commands and in a replay. */
+/**
+ * Returns the memory limit in bytes for `LoadedLibraries.add`, or null (no limit) for a master's commands and during
+ * replay.
+ */
 function libraryBudget(ctx: CommandContext): number | null {
   return ctx.obeysUpstream || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
 }
@@ -79,8 +84,9 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   const { store } = ctx.scripting!;
   store.sync();
   if (!isRepeated(ctx)) {
-    // A cluster client sends this command to each node, and the first has deleted the library for all. Journals that an
-    // earlier version began with CONFIG SET appendonly yes lack the libraries of that moment.
+    // A missing library is not an error in two cases. A cluster client sends this command to every node, and the first
+    // node has already deleted the library for all. And a journal that an earlier version started with CONFIG SET
+    // appendonly yes lacks the libraries that existed at that time.
     const mayBeMissing = ctx.isAtNode || ctx.replaysRecords;
     if (!store.libraries.has(name)) return mayBeMissing ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);
@@ -123,7 +129,7 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
       return reply.error('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     policy = chosen;
   }
-  // The dump of a server without libraries has no body.
+  // Accept an empty payload body (length 0), which is what a server without libraries dumps.
   if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
   if (refusesRdbVersion(ctx, payloadVersion(args.buf, args.ends[2]))) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
@@ -149,7 +155,10 @@ function codesIn(payload: Buffer): Buffer[] | null {
   return codes;
 }
 
-/** Loads all libraries or none. Returns null on success, otherwise the error. */
+/**
+ * Loads the libraries atomically: if one fails, the previous libraries are restored. Returns an error message, or null
+ * on success.
+ */
 function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy): string | null {
   const scripting = ctx.scripting!;
   const { store } = scripting;
@@ -165,7 +174,7 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
     if (typeof loaded !== 'string') continue;
     store.flushLibraries();
     for (const [name, old] of before) store.putLibrary(name, old);
-    // Redis has no quotes in this error.
+    // Remove the quotes around the name, to match Redis's error for FUNCTION RESTORE.
     return loaded.replace(/'(.*)' already exists$/, '$1 already exists');
   }
   if (policy === 'flush') record(ctx, ['FUNCTION', 'FLUSH']);
@@ -245,7 +254,10 @@ export function functionStats(session: Session, _args: Args, reply: ReplyWriter)
   reply.integer(scripting.libraries.functionCount);
 }
 
-/** Replies with the function or script for which other clients get BUSY, or with null. */
+/**
+ * Replies with the name, command and duration of the longest-running function or script, or with null if none is
+ * running.
+ */
 function replyRunning(session: Session, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;

@@ -55,7 +55,10 @@ export function scriptDebug(_session: Session, args: Args, reply: ReplyWriter): 
   reply.error('ERR Use SCRIPT DEBUG YES/SYNC/NO');
 }
 
-/** Runs SCRIPT KILL and FUNCTION KILL: ends the script that has been running longest. */
+/**
+ * Runs SCRIPT KILL and FUNCTION KILL: terminates the longest-running script, if it is of the given `kind` and has not
+ * written.
+ */
 export function killRunning(session: Session, kind: number, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;
@@ -69,8 +72,8 @@ export function killRunning(session: Session, kind: number, reply: ReplyWriter):
 }
 
 /**
- * Returns the BUSY error if a slow script is running, else null. It serves commands that the gate lets pass, but not
- * with these arguments.
+ * Returns the BUSY error if a script has exceeded `busy-reply-threshold`, otherwise null. For commands that the gate
+ * admits during a slow script, but that are allowed only with certain arguments, such as SHUTDOWN NOSAVE.
  */
 export function busyRefusal({ server }: Session): string | null {
   const { store } = server.scripting;

@@ -46,7 +46,9 @@ const ALL_NODES = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 const ALL_SHARDS = ['request_policy:all_shards', 'response_policy:all_succeeded'];
 const ONE_SHARD = ['request_policy:all_shards', 'response_policy:one_succeeded'];
 
-/** Throws. It is never called, because the dispatcher runs these commands itself. */
+/**
+ * Placeholder handler for the EVAL and FCALL commands. It is never called, because the dispatcher executes them itself.
+ */
 function runElsewhere(): void {
   throw new Error('the dispatcher did not run a script command');
 }

@@ -1,4 +1,4 @@
-/** COMMAND DOCS, from the specs of the commands. */
+/** COMMAND DOCS, generated from the command specs. */
 
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
@@ -6,7 +6,10 @@ import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** A map whose entries are collected before their number is known. */
+/**
+ * Callbacks that each write one entry of a map reply. They are collected first, because the map header needs their
+ * count.
+ */
 type Entries = (() => void)[];
 
 function replyEntries(entries: Entries, reply: ReplyWriter): void {

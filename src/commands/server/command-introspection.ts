@@ -11,7 +11,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 
-/** The flags that COMMAND INFO shows, in its order. */
+/** The flags that COMMAND INFO shows, in the order of the reply. */
 const SHOWN_FLAGS: readonly FlagName[] = [
   'write',
   'readonly',
@@ -72,7 +72,7 @@ function replyPairs(pairs: readonly KeyFact[], reply: ReplyWriter): void {
   }
 }
 
-/** Writes one half of a key spec: its type, and the fields of that type. */
+/** Writes the `begin_search` or `find_keys` part of a key spec: its type, and the fields of that type. */
 function replyKeyStep(title: string, type: string, pairs: readonly KeyFact[], reply: ReplyWriter): void {
   reply.bulkText(title);
   reply.map(2);
@@ -186,7 +186,7 @@ function listNames({ topLevel: commands }: CommandDirectory, fits: (command: Com
   return names;
 }
 
-/** Returns the full names of the commands in an ACL category, or none if it does not exist. */
+/** Returns the full names of the commands in an ACL category, or an empty array if the category does not exist. */
 export function namesInCategory(table: CommandDirectory, category: string): string[] {
   const bit = CATEGORIES.indexOf(category.toLowerCase());
   return bit < 0 ? [] : listNames(table, (command) => (command.categoryBits & (1 << bit)) !== 0);
@@ -218,7 +218,10 @@ export function commandList(session: Session, args: Args, reply: ReplyWriter): v
   for (const name of names) reply.bulkText(name);
 }
 
-/** Looks up the inner command and checks its arguments. Returns null after an error reply. */
+/**
+ * Looks up the command passed to COMMAND GETKEYS, and checks that it has keys and a valid arity. Returns null after an
+ * error reply.
+ */
 function innerCommand({ server }: Session, inner: Args, reply: ReplyWriter): CommandInfo | null {
   const command = server.commands.lookup(inner);
   if (command === null || command.isContainer) reply.error('ERR Invalid command specified');

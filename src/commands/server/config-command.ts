@@ -40,13 +40,14 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
   setSettings(session, pairs, reply);
 }
 
-/** Does what CONFIG SET does with these names and values, and replies. */
+/** Applies name-value pairs as CONFIG SET does, all or none, and replies. The reply may be deferred to the acceptor. */
 export function setSettings(session: Session, pairs: readonly [string, string][], reply: ReplyWriter): void {
   const { settings, control, users, loading, asyncLoading, userKeeper } = session.server;
   const given = pairs.map(([name]) => name.toLowerCase());
   const keeper = given.includes('requirepass') ? userKeeper : undefined;
   if (keeper !== undefined && session.isExecuting) return reply.error(NOT_IN_TRANSACTION);
-  // A command can wait for only one answer.
+  // Reject this combination: both `requirepass` and the other setting would defer the reply, and a command can wait for
+  // only one asynchronous result.
   if (keeper !== undefined && given.some(asksAcceptor))
     return reply.error(failed('requirepass', 'set it apart from ports, addresses and workers'));
   const logNoEffect = (name: string) =>
@@ -60,8 +61,8 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
     apply: (names, undo) => {
       undoAll ??= undo;
       if (keeper !== undefined && names.includes('requirepass')) return null;
-      // Conflicts are checked here and not with the effects, because a transaction has the effects only after its
-      // reply.
+      // Check for conflicts here rather than when the settings take effect, because in a transaction they take effect
+      // only after the reply.
       const conflict = findConflict(session.server);
       if (conflict !== null) return conflict;
       const historyError = names.includes('history-rule')
@@ -73,7 +74,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
       return control.settingsChanged(names.filter((name) => !opensSockets(name)));
     },
     askAcceptor: (kind, undo) => {
-      // EXEC cannot wait for the acceptor.
+      // Inside EXEC the reply cannot be deferred, so the request is not sent to the acceptor here.
       isAnsweredLater = !session.isExecuting;
       if (isAnsweredLater) control.ask(session, { kind }, undo);
     },
@@ -81,13 +82,14 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   if (error !== null) return reply.error(error);
   given.filter(isIgnoredName).forEach(logNoEffect);
   if (keeper !== undefined) {
-    // The keeper gets an unchanged value, too: another server may have changed the password since.
+    // Pass the password to the feature that manages the users even if the local value is unchanged: another server may
+    // have changed the password in the meantime.
     const rules = passwordRules(pairs[given.indexOf('requirepass')][1]);
     keeper.change(session, { kind: 'set', name: DEFAULT_USER, rules }, undoAll);
   } else if (!isAnsweredLater) reply.ok();
 }
 
-/** Returns why the stored settings conflict with each other or with the data set, or null. */
+/** Returns an error message if the current settings conflict with each other or with the data set, otherwise null. */
 function findConflict({ settings, shards }: ServerContext): string | null {
   return (
     settingsConflict(settings) ??

@@ -1,4 +1,4 @@
-/** DEBUG. Its subcommands are commands of their own because some need latches; COMMAND does not show them. */
+/** DEBUG. Each subcommand has its own spec, because some of them need latches. COMMAND does not list them. */
 
 import type { CommandSpec, DataHandler, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
@@ -47,7 +47,10 @@ export function debugSubcommand(name: string, session: SessionHandler): CommandS
   return { ...base(name), session };
 }
 
-/** Declares a subcommand on data. It is refused while data is loaded, because it would let time pass in the shard. */
+/**
+ * Declares a DEBUG subcommand that accesses data. It is rejected during loading, because it would advance the shard's
+ * clock.
+ */
 function onData(name: string): CommandSpec {
   return { ...base(name), flags: FLAGS.filter((flag) => flag !== 'loading') };
 }

@@ -20,7 +20,9 @@ function bigEndian(n: number): Buffer {
   return bytes;
 }
 
-/** Adds type and value to the digest, and whether the key expires, but not when. */
+/**
+ * Mixes the type and value of entry `h` into the digest, and whether the key has an expiry, but not the expiry time.
+ */
 function addValue(digest: Buffer, ks: Keyspace, h: number): void {
   const type = ks.typeOf(h);
   mixInto(digest, bigEndian(type));
@@ -52,7 +54,10 @@ export function debugDigest(ctx: CommandContext, args: Args, reply: ReplyWriter)
   reply.simple(total.toString('hex'));
 }
 
-/** Runs DEBUG DIGEST-VALUE. An absent key gives zeros. An expired key that is not removed yet has a digest. */
+/**
+ * Runs DEBUG DIGEST-VALUE. The digest of a missing key is all zeros. An expired key that has not been deleted yet is
+ * digested normally.
+ */
 export function debugDigestValue(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.array(args.count - 2);
   for (let i = 2; i < args.count; i++) {

@@ -8,7 +8,7 @@ import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 
-/** An upper bound for the memory and journal bytes of a key, without those of key and value. */
+/** An upper bound for the per-key overhead in memory and in the journal, excluding the key and value bytes. */
 const EXTRA_BYTES = 1024;
 const MAX_SIZE_BYTES = 1 << 29;
 
@@ -39,8 +39,8 @@ function fillerOf(n: number, size: number): Buffer {
 }
 
 /**
- * Adds the key unless it exists. Returns false if there is no memory or journal space; keys that were added before
- * stay.
+ * Adds the key unless it exists. Returns false if memory or journal space is exhausted; keys added earlier are not
+ * rolled back.
  */
 function addKey(ctx: CommandContext, shard: number, key: Buffer, value: Buffer): boolean {
   const ks = ctx.spaceOf(shard);

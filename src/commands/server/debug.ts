@@ -60,8 +60,8 @@ export function debugDenyScripts(session: Session, args: Args, reply: ReplyWrite
 }
 
 /**
- * Runs DEBUG RELOAD and LOADAOF, which load the data set from the journal files and reply afterwards. With
- * `appendonly no`, LOADAOF takes the files of the last BGREWRITEAOF, if there was one.
+ * Runs DEBUG RELOAD and LOADAOF, which reload the data set from the AOF and reply when loading has finished. With
+ * `appendonly no`, LOADAOF loads the files of the last BGREWRITEAOF, if there was one.
  */
 export function debugReload(session: Session, isLoadAof: boolean): void {
   session.server.control.ask(session, { kind: 'reload', loadsAof: isLoadAof });
@@ -85,14 +85,17 @@ export function debugError(_session: Session, args: Args, reply: ReplyWriter): v
   reply.error(args.text(2));
 }
 
-/** Runs DEBUG STRINGMATCH-LEN pattern text. It matches like KEYS, to test slow patterns. */
+/**
+ * Runs DEBUG STRINGMATCH-LEN pattern string. Uses the same glob matcher as KEYS, so that tests can try pathological
+ * patterns.
+ */
 export function debugStringmatch(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count !== 4) return reply.error(wrongFormError(args, 'DEBUG'));
   const { buf, starts, ends } = args;
   reply.integer(globMatch(buf, starts[2], ends[2], buf, starts[3], ends[3], false) ? 1 : 0);
 }
 
-/** Accepts and ignores switches for parts of Redis that Skein does not have. */
+/** Accepts and ignores DEBUG subcommands that control Redis internals which Skein does not have. */
 export function debugNothing(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count < 3) reply.error(wrongFormError(args, 'DEBUG'));
   else reply.ok();
@@ -109,7 +112,10 @@ export function debugObject(ctx: CommandContext, args: Args, reply: ReplyWriter)
   );
 }
 
-/** Walks table, heap and arena of every shard and fails on any broken invariant. */
+/**
+ * Runs DEBUG CHECK: verifies the hash tables, expiry heaps, size counters and slot index of every shard. Throws on a
+ * violated invariant.
+ */
 export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   for (let i = 0; i < ctx.heldCount; i++) {
     const ks = ctx.spaceOf(ctx.held[i]);

@@ -1,6 +1,6 @@
 /**
- * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB, under all latches. The journal of each shard has them; its replay runs them for
- * that shard.
+ * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB, which hold all latches. The three write commands are journaled in every shard,
+ * and each shard's replay applies them to that shard only.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -11,7 +11,10 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-/** These two limits allow about 32,000 keys to be freed, which holds the latches for a few milliseconds. */
+/**
+ * Limits for synchronous freeing after a flush. Together they allow about 32,000 keys, which holds the latches for a
+ * few milliseconds.
+ */
 const FREE_STEPS = 128;
 const BLOCKS_PER_STEP = 256;
 
@@ -23,8 +26,8 @@ export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
 }
 
 /**
- * Returns true if the mode is absent, SYNC or ASYNC. In all cases the keys are gone at once, and a large data set is
- * freed in steps.
+ * Returns true if the flush mode is absent, SYNC or ASYNC. In every mode the keys disappear immediately, and a large
+ * data set is freed incrementally.
  */
 function flushModeFits(args: Args): boolean {
   return (
@@ -34,13 +37,14 @@ function flushModeFits(args: Args): boolean {
 
 function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
   ctx.dirty += ctx.flush(ks, db);
-  // A replay takes the definitions from the journal of shard 0 only.
+  // Clear the feature definitions only together with shard 0, because a replay reads them only from that shard's
+  // journal.
   if (db === 0 && ks.shard === 0) ctx.scripting?.store.flushDefinitions();
 }
 
 /**
- * Frees a small data set before the reply, as Redis does, so that INFO shows the effect at once. A batch may still be
- * undone.
+ * Frees a bounded amount of the flushed data before the reply, so that for a small data set INFO shows the effect
+ * immediately, as in Redis. Skipped for ASYNC, for records, and inside an atomic batch, which may still be rolled back.
  */
 function freeSome(ctx: CommandContext, args: Args): void {
   if (ctx.isBatch || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
@@ -74,7 +78,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 
 export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (ctx.splitsBySlot) return reply.error('ERR SWAPDB is not allowed in cluster mode');
-  // A change of leader could leave half of the keys swapped.
+  // Reject SWAPDB if there are several regions: a leader change could leave only some of them swapped.
   if (ctx.hasRegions) return reply.error(ERR.CROSS_REGION);
   const a = int32Argument(args, 1, reply, 'ERR invalid first DB index');
   if (Number.isNaN(a)) return;

@@ -1,4 +1,4 @@
-/** HOTKEYS of Redis 8.6: the keys that take most time and traffic. */
+/** HOTKEYS (Redis 8.6), which tracks the keys that consume the most CPU time and network traffic. */
 
 import { ERR } from '../../engine/api/errors.ts';
 import { longAt } from '../../engine/api/integer-arguments.ts';
@@ -24,7 +24,10 @@ export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter
   reply.ok();
 }
 
-/** Returns the options of HOTKEYS START, or the error. `local` is null unless keys are split by slot. */
+/**
+ * Parses the options of HOTKEYS START, or returns an error message. `local` is null unless keys are distributed over
+ * nodes by slot.
+ */
 function readOptions(args: Args, local: LocalSlots | null): HotKeysOptions | string {
   const options: HotKeysOptions = { ...DEFAULTS };
   if (args.count < 4 || !args.equalsIgnoreCase(2, 'metrics')) return 'ERR METRICS parameter is required';
@@ -65,7 +68,10 @@ function readOptions(args: Args, local: LocalSlots | null): HotKeysOptions | str
   return options;
 }
 
-/** Returns the `count` slots from argument `first` on, in the form of HotKeysOptions, or the error. */
+/**
+ * Parses `count` slot numbers starting at argument `first`. Returns an array with one flag per slot, or an error
+ * message.
+ */
 function readSlots(args: Args, first: number, count: number, local: LocalSlots): Uint8Array | string {
   if (!(count >= 1 && count <= SLOTS)) return `ERR SLOTS count must be between 1 and ${SLOTS}`;
   if (first + count > args.count) return 'ERR not enough slot numbers provided';
@@ -92,7 +98,7 @@ export function hotkeysStop({ server }: Session, _args: Args, reply: ReplyWriter
   reply.ok();
 }
 
-/** Runs HOTKEYS RESET, which forgets the results. It replies with an error while keys are being tracked. */
+/** Runs HOTKEYS RESET, which discards the results. Replies with an error while tracking is active. */
 export function hotkeysReset({ server }: Session, _args: Args, reply: ReplyWriter): void {
   if (server.hotKeys.isTracking) return reply.error('ERR hotkey tracking session in progress, stop tracking first');
   server.hotKeys.forget();
@@ -140,7 +146,8 @@ export function hotkeysGet({ server }: Session, _args: Args, reply: ReplyWriter)
 }
 
 /**
- * Returns the totals of time and traffic. Those of parts of the commands are shown only where SLOTS has chosen some.
+ * Returns the CPU time and traffic totals as name-value pairs. The totals for selected slots are included only if SLOTS
+ * was given, and those for sampled commands only if the SAMPLE ratio is also above 1.
  */
 function totalsOf(report: HotKeysReport): [string, number][] {
   const hasSlots = report.slots !== null;
@@ -156,7 +163,7 @@ function totalsOf(report: HotKeysReport): [string, number][] {
   return totals.filter(([isShown]) => isShown).map(([, name, total]) => [name, total]);
 }
 
-/** Replies with the chosen slots as ranges: first and last, or a single slot alone. */
+/** Replies with the selected slots as an array of ranges, each [first, last], or [slot] for a single slot. */
 function replyRanges(isChosen: (slot: number) => boolean, reply: ReplyWriter): void {
   const ranges: number[][] = [];
   for (let slot = 0; slot < SLOTS; slot++) {

@@ -6,7 +6,7 @@ import { infoText } from '../../engine/stats/info.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** No section has a longer name. */
+/** An upper bound for the length of a section name. Longer arguments are truncated. */
 const MAX_SECTION_BYTES = 64;
 
 export function info(session: Session, args: Args, reply: ReplyWriter): void {

@@ -1,4 +1,4 @@
-/** The texts of LATENCY GRAPH and LATENCY DOCTOR. */
+/** Formats the reports of LATENCY GRAPH and LATENCY DOCTOR. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LatencyEvent, LatencySeries } from '../../engine/stats/latency-events.ts';
@@ -6,7 +6,7 @@ import { describeDiskWaits } from '../../engine/stats/slow-disk.ts';
 import type { DiskWaitStats } from '../../storage/journal/disk-waits.ts';
 
 const GRAPH_COLUMNS = 80;
-/** Characters for the height of a column within a line, the lowest first. */
+/** The characters that draw the top of a column at three heights within one text line, lowest first. */
 const MARKS = ['_', 'o', '#'];
 const GRAPH_LINES = 4;
 
@@ -80,7 +80,7 @@ function stats({ event, samples, highestMs }: LatencySeries, nowMs: number): str
   return `${event}: ${samples.length} spikes, one every ${every} seconds; mean ${Math.round(average)} ms, mean deviation ${Math.round(deviation)} ms, worst ever ${highestMs} ms.`;
 }
 
-/** Describes the slow waits for the disk, or returns '' if there were none. */
+/** Returns the report section on slow disk operations, or '' if there were none. */
 function diskReport(waits: readonly DiskWaitStats[]): string {
   const slow = waits.filter(({ slowWaits, isSlow }) => isSlow || slowWaits > 0);
   if (slow.length === 0) return '';

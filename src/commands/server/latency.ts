@@ -1,4 +1,4 @@
-/** LATENCY: slow events by kind, and histograms of the commands. */
+/** LATENCY: latency spikes by event, and per-command latency histograms. */
 
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
@@ -47,7 +47,10 @@ export function latencyDoctor(session: Session, _args: Args, reply: ReplyWriter)
   reply.verbatim(latencyReport(latencyEvents.all(), diskWaits.all(), settings, session.server.nowMs()), 'txt');
 }
 
-/** Maps each shown name to the ids of the commands that count for it. Hidden subcommands count for their container. */
+/**
+ * Maps each name that LATENCY HISTOGRAM shows to the IDs of the commands whose calls it aggregates. Hidden subcommands
+ * are aggregated under their container.
+ */
 function idsByShownName(named: readonly CommandInfo[]): Map<string, number[]> {
   const shown = new Map<string, number[]>();
   const add = (command: CommandInfo): void => {

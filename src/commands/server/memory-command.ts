@@ -10,8 +10,8 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const DEFAULT_SAMPLES = 5;
 
 /**
- * Runs MEMORY USAGE: the bytes of all blocks of a key and its value. The sizes of elements are estimated from SAMPLES
- * of them (0 means all).
+ * Runs MEMORY USAGE: replies with the bytes allocated for a key and its value. The size of a collection's elements is
+ * estimated from SAMPLES elements (0 means all).
  */
 export function memoryUsage(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let samples = DEFAULT_SAMPLES;

@@ -1,6 +1,6 @@
 /**
- * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. Statistics of Redis without a counterpart in Skein are missing, as in
- * INFO. The numbers are read without latches, so those of different shards are not from the same moment.
+ * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. As in INFO, Redis statistics that have no counterpart in Skein are
+ * omitted. The numbers are read without latches, so they are not a consistent snapshot across shards.
  */
 
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/memory/pool-keeper.ts';
@@ -11,7 +11,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MIB = 1024 * 1024;
-/** The min amount of data for which DOCTOR reports findings. */
+/** The minimum memory usage that MEMORY DOCTOR analyzes, and the minimum amount of waste that it reports. */
 const LITTLE_BYTES = 5 * MIB;
 /** DOCTOR reports a peak this many times higher than the current use. */
 const HIGH_PEAK_RATIO = 1.5;
@@ -26,7 +26,7 @@ class MemoryStats extends MemoryUse {
   readonly keys: number;
   /** The databases that have keys. */
   readonly databases: { db: number; table: number; expiries: number }[] = [];
-  /** The bytes of tables, expiry heaps, scripts, buffers of connections and logs. */
+  /** Bytes that are not user data: hash tables, expiry heaps, scripts, connection buffers and logs. */
   overhead = 0;
 
   constructor(server: ServerContext) {
@@ -66,7 +66,7 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
     ['total.allocated', used],
-    // As in INFO: nothing that counts exists at the start.
+    // Always 0, as in INFO, because none of the memory that Skein counts is allocated at startup.
     ['startup.allocated', 0],
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],
@@ -166,14 +166,14 @@ export function memoryMallocStats({ server }: Session, _args: Args, reply: Reply
 }
 
 /**
- * Returns the free pages to the system. Like Redis without jemalloc, it replies OK if the process cannot; INFO has
- * `mem_returns_pages`.
+ * Runs MEMORY PURGE, which returns free pages to the operating system. Like Redis without jemalloc, it replies OK even
+ * if the process cannot do so; the INFO field `mem_returns_pages` shows whether it can.
  */
 export function memoryPurge({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const discard = pageDiscarder();
   if (discard === null) return reply.ok();
   for (const pool of poolsOf(server)) {
-    // Other threads may go on freeing pages, so only as many are returned as are free now.
+    // Purge only as many bytes as are free now, so that the loop terminates even if other threads keep freeing pages.
     let leftBytes = pool.sizes().dirtyBytes;
     for (let bytes = 1; leftBytes > 0 && bytes > 0; leftBytes -= bytes) bytes = pool.purge(PURGE_STEP_BYTES, discard);
   }

@@ -192,7 +192,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     tips: REPORT_TIPS,
     session: info,
   }),
-  // The command is refused during loading, because the journals get their policies only afterwards.
+  // KEYSHARD has no `loading` flag, because the journals' fsync policies are set only after loading.
   command('keyshard', 'skein 0.1.0', 2, ['stale'], [], {
     summary: 'Returns the hash slot, shard and fsync policy of a key on this server.',
     complexity: 'O(1)',

@@ -10,8 +10,9 @@ import { busyRefusal } from '../scripting/script-cache.ts';
 const BGSAVE_OPTIONS = ['schedule', 'cancel'] as const;
 
 /**
- * Returns when the running script began, or else the present, in Unix microseconds. Most scripts never ask, so none
- * reads the clock for this.
+ * Returns the start time of the running script, or the current time if no script is running, in Unix microseconds. The
+ * start time is derived from the elapsed time, so that the many scripts that never call TIME need not read the wall
+ * clock.
  */
 function startMicros({ server }: Session): number {
   const { store } = server.scripting;
@@ -19,7 +20,7 @@ function startMicros({ server }: Session): number {
   return server.clockMicros() - Math.floor(elapsedMs * 1000);
 }
 
-/** Runs TIME. As in Redis, the time stands still during a script and during EXEC. */
+/** Runs TIME. As in Redis, the time is frozen during a script and during EXEC. */
 export function time(session: Session, _args: Args, reply: ReplyWriter): void {
   const micros = session.isExecuting
     ? (session.executionMicros ||= startMicros(session))
@@ -30,7 +31,7 @@ export function time(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkText(String(micros - seconds * 1_000_000));
 }
 
-/** Runs LASTSAVE. Before the first snapshot it gives the start of the process, as in Redis. */
+/** Runs LASTSAVE. Before the first snapshot it returns the start time of the process, as in Redis. */
 export function lastsave(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.integer(Math.floor(session.server.saves[SAVE.lastSaveMs] / 1000));
 }
@@ -41,9 +42,7 @@ export function bgsave(session: Session, args: Args, reply: ReplyWriter): void {
   session.server.control.ask(session, { kind: 'save', how });
 }
 
-/**
- * Runs LOLWUT, which replies with the version. Redis draws pictures for some versions, and does this for all others.
- */
+/** Runs LOLWUT, which replies with only the version. Redis does the same for versions that have no artwork. */
 export function lolwut({ server }: Session, _args: Args, reply: ReplyWriter): void {
   reply.verbatim(`Redis ver. ${server.settings.text('redis-version')}\n`, 'txt');
 }

@@ -1,4 +1,4 @@
-/** SLOWLOG of Redis, and COMMANDLOG of Valkey, which also has large requests and replies. */
+/** Redis's SLOWLOG, and Valkey's COMMANDLOG, which additionally logs large requests and large replies. */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';

@@ -5,7 +5,10 @@
 
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 
-/** With fewer members or look-ups, linear searches cost less than building an index. */
+/**
+ * If the input has fewer members than this, or is searched fewer times, linear search is cheaper than building an
+ * index.
+ */
 const MIN_COUNT = 16;
 /** These limits bound the memory that a thread keeps for indexes. Other inputs are searched linearly. */
 const MAX_INDEXES = 16;
@@ -14,9 +17,9 @@ const MAX_LISTPACK_BYTES = 64 * 1024;
 const indexes: ScoreCollector[] = [];
 
 /**
- * Returns an empty collector for the caller to fill with the members of input number `position` (from 1), a listpack of
- * `members` members in `bytes` bytes. Returns null if that input is to be searched directly. The collector is valid
- * until the next command.
+ * Returns an empty collector to use as the hash index of input number `position` (starting at 1), which the caller then
+ * fills. The input is a listpack of `members` members and `bytes` bytes that will be searched about `lookUps` times.
+ * Returns null if the input should be searched linearly instead. The collector is valid until the next command.
  */
 export function listpackIndex(
   position: number,

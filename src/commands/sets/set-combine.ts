@@ -18,20 +18,20 @@ import { listpackIndex } from './listpack-indexes.ts';
 import { replyMember, replyMembers } from './set-read.ts';
 import { storeMembers } from './set-store.ts';
 
-/** Repeated keys are only looked for among more keys than this. */
+/** Duplicate keys are detected only if a command has more input keys than about this number. */
 const FEW_KEYS = 8;
 const TWO_32 = 2 ** 32;
 
-/** What happens to the members that are found. */
+/** Where the members of the result go: into the reply, into `collector`, or nowhere if they are only counted. */
 const SINK = { reply: 0, collector: 1, nowhere: 2 } as const;
 
-/** An input set; an absent key is an empty one. */
+/** An input set. A missing key is an empty set. */
 class SetInput {
   sets: Sets | null = null;
   root = 0;
   encoding = 0;
   count = 0;
-  /** A copy of the members that is faster to search, or null. */
+  /** A temporary hash index of the members (see `listpackIndex`), or null. */
   index: ScoreCollector | null = null;
 }
 
@@ -43,8 +43,9 @@ const inputs: SetInput[] = reused([]);
 let found = 0;
 
 /**
- * Looks up the keys in arguments `first` to `last`, and clears the result. Returns false after an error reply. Among
- * many keys, repetitions after the first key are skipped: they do not change the result, but could take hours.
+ * Looks up the keys in arguments `first` to `last` and clears the result. Returns false after a WRONGTYPE reply. If
+ * there are many keys, duplicates among the keys after the first are skipped: they do not change the result, but
+ * processing them could take hours.
  */
 function openInputs(ctx: CommandContext, first: number, last: number, reply: ReplyWriter): boolean {
   collector.clear();
@@ -83,7 +84,10 @@ function openCursor(input: SetInput): boolean {
   return input.count > 0 && cursor.open(input.sets!, input.root, input.encoding);
 }
 
-/** Indexes the listpacks among the inputs after the first, for about `lookUps` searches in each. Moves the cursor. */
+/**
+ * Builds hash indexes for the listpack inputs other than the first, each of which will be searched about `lookUps`
+ * times. Moves `cursor`.
+ */
 function indexInputs(lookUps: number): void {
   for (let i = 1; i < inputs.length; i++) {
     const input = inputs[i];
@@ -124,7 +128,10 @@ function subtract(sink: number, limit: number, reply: ReplyWriter): void {
   filterFirst(false, sink, limit, reply);
 }
 
-/** Keeps the members of the first input that are in all other inputs (`isInOthers`), or in none. */
+/**
+ * Emits to `sink` the members of the first input that are in all other inputs (if `isInOthers`) or in none of them
+ * (otherwise). Stops after `limit` members; 0 means no limit.
+ */
 function filterFirst(isInOthers: boolean, sink: number, limit: number, reply: ReplyWriter): void {
   indexInputs(limit === 0 ? inputs[0].count : Math.min(limit, inputs[0].count));
   for (let more = openCursor(inputs[0]); more; more = cursor.skip(1)) {
@@ -147,7 +154,7 @@ function unite(limit: number): void {
   }
 }
 
-/** Estimates the number of members of all inputs together by a HyperLogLog, which needs no memory for the members. */
+/** Estimates the cardinality of the union with a HyperLogLog, which avoids storing the members. */
 function estimateUnion(): number {
   const heights = new Uint8Array(REGISTERS);
   const register = new ElementRegister();
@@ -190,7 +197,10 @@ export function sunion(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 let limit = 0;
 let isApproximate = false;
 
-/** Reads the arguments and looks the keys up. Returns false after an error reply. */
+/**
+ * Parses the arguments of SINTERCARD, SUNIONCARD or SDIFFCARD and looks up the keys. Returns false after an error
+ * reply.
+ */
 function openCounted(ctx: CommandContext, args: Args, mayEstimate: boolean, reply: ReplyWriter): boolean {
   const keys = atLeastArgument(args, 1, 1, reply, 'ERR numkeys should be greater than 0');
   if (Number.isNaN(keys)) return false;
@@ -241,7 +251,7 @@ export function sunioncard(ctx: CommandContext, args: Args, reply: ReplyWriter):
 export function sinterstore(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!openInputs(ctx, 2, args.count - 1, reply)) return;
   intersect(SINK.collector, 0, reply);
-  // The result starts with the encoding of the smallest input.
+  // The result starts as an intset if the smallest input is an intset, otherwise as a listpack.
   const isIntegers = inputs[0].count > 0 && inputs[0].encoding === SET_ENCODING.integers;
   const encoding = isIntegers ? SET_ENCODING.integers : SET_ENCODING.list;
   storeMembers(ctx, 1, collector, encoding, allIntegers(inputs[0].sets!), SET_EVENT.sinterstore, reply);

@@ -1,4 +1,4 @@
-/** SPOP and SRANDMEMBER. Every member has the same probability. */
+/** SPOP and SRANDMEMBER. Members are sampled uniformly. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -18,11 +18,11 @@ import { settleRemoval } from './set-store.ts';
 /** The max number of members that one journal record of SPOP removes. */
 const MEMBERS_PER_RECORD = 1024;
 /**
- * Distinct members are picked one by one if the set has at least this many times as many; else in one pass over the
- * set.
+ * SRANDMEMBER uses rejection sampling if a hash table set contains at least this many times the requested number of
+ * distinct members. Otherwise it selects them in one pass over the set.
  */
 const FEW_OF = 3;
-/** SPOP estimates the length of its record from this many members. */
+/** The number of members that SPOP samples to estimate the size of its journal record. */
 const SAMPLED_MEMBERS = 4;
 
 const cursor = reused(new SetCursor());
@@ -43,7 +43,8 @@ export function spop(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const encoding = ks.encodingOf(entry);
   const present = sets.count(root, encoding);
   if (isCounted && count >= present) return popAll(ctx, entry, present, reply);
-  // Each member is picked after the one before it is removed, so only the length of the first is known in advance.
+  // Reserve journal space from an estimate. Each member is picked only after the previous one has been removed, so only
+  // the first member's length is known in advance.
   const mayBeLong = count > 1 && ctx.isRecorded(1);
   const laterBytes = mayBeLong ? Math.ceil(((count - 1) * ks.memoryOf(entry, SAMPLED_MEMBERS)) / present) : 0;
   sets.pick(root, encoding, ctx.random32);
@@ -61,7 +62,10 @@ function popAll(ctx: CommandContext, entry: number, present: number, reply: Repl
   ctx.effectDelete(1);
 }
 
-/** Removes `count` members, of which the first is picked already; replies with them and journals the removal. */
+/**
+ * Pops `count` random members, replies with them and journals SREM. The caller must already have picked the first
+ * member.
+ */
 function popSome(ctx: CommandContext, args: Args, entry: number, count: number, reply: ReplyWriter): void {
   const { ks } = ctx;
   const { sets } = ks.values;
@@ -144,7 +148,7 @@ function sampleGap(wanted: number, rest: number, random: number): number {
   return gap;
 }
 
-/** Picks members of a table until `wanted` of them are distinct. */
+/** Replies with `wanted` distinct random members of a hash table set, using rejection sampling. */
 function replyPicked(ctx: CommandContext, sets: Sets, root: number, wanted: number, reply: ReplyWriter): void {
   const seen = new Set<number>();
   while (seen.size < wanted) {

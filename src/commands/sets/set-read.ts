@@ -11,7 +11,7 @@ import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set
 
 const cursor = reused(new SetCursor());
 
-/** Replies 1 if argument `arg` is in the set of the last look-up, else 0. */
+/** Replies with 1 if argument `arg` is a member of the set in `ctx.entry`, otherwise with 0. */
 function replyIsMember(ctx: CommandContext, args: Args, arg: number, reply: ReplyWriter): void {
   const { ks, entry } = ctx;
   if (entry === 0) return reply.integer(0);
@@ -54,7 +54,7 @@ export function replyMembers(sets: Sets, root: number, encoding: number, reply: 
   for (let more = cursor.open(sets, root, encoding); more; more = cursor.skip(1)) replyMember(cursor, reply);
 }
 
-/** Replies with the member at a cursor, which need not be loaded. */
+/** Replies with the member at cursor `at`. The caller need not have called `at.load()`. */
 export function replyMember(at: SetCursor, reply: ReplyWriter): void {
   if (at.isInteger && at.high === at.low >> 31) return reply.bulkNumber(at.low | 0);
   at.load();

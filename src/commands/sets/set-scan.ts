@@ -1,4 +1,4 @@
-/** How SSCAN walks a set. */
+/** The set iterator that SSCAN passes to `scanMembers`. */
 
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { afterEachServer, reused } from '../../env/module-state.ts';

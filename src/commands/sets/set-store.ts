@@ -1,4 +1,4 @@
-/** Shared by the set commands: reserve memory, create a set, store a whole new one, remove an empty one. */
+/** Helpers for the set commands: reserving memory, creating a set, storing a result, and deleting an emptied set. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -10,15 +10,18 @@ import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.
 import { SET_ENCODING, type Sets } from '../../storage/types/sets/set-value.ts';
 import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 
-/** The memory that is reserved for every write command suffices for this much. */
+/** The default memory reservation of every write command covers up to this many new members and bytes. */
 const FEW_MEMBERS = 64;
 const FEW_BYTES = 64 * 1024;
-/** A page of a set's table; with short members only its directory can be longer. */
+/**
+ * An upper bound for one page of a set's hash table. If the members are short, only the table's directory can need a
+ * larger block.
+ */
 const PAGE_BLOCK_BYTES = 192 * 1024;
 
 /**
- * Reserves memory for `members` more members of the set `entry` (0 for a new one) of the last look-up. Returns false
- * after an OOM reply.
+ * Reserves memory in `ctx.ks` for adding `members` members of `memberBytes` bytes in total to the set `entry` (0 for a
+ * new set). Returns false after an OOM reply.
  */
 export function reserveMembers(
   ctx: CommandContext,
@@ -32,7 +35,8 @@ export function reserveMembers(
   const root = entry === 0 ? 0 : ks.structure(entry);
   const encoding = entry === 0 ? 0 : ks.encodingOf(entry);
   if (members <= FEW_MEMBERS && memberBytes <= FEW_BYTES) {
-    // A conversion to another encoding then needs little memory, too.
+    // The default reservation suffices if the set is new, is already a hash table, or is small enough that converting
+    // its encoding needs little memory.
     if (entry === 0 || encoding === SET_ENCODING.table || ks.arena.blockBytes(root) <= FEW_BYTES / 4) return true;
   }
   if (ctx.reserve(sets.growthBytes(root, encoding, members, memberBytes))) return true;
@@ -40,7 +44,7 @@ export function reserveMembers(
   return false;
 }
 
-/** Makes the open set the value of key argument `arg`, which is absent. Returns the entry. */
+/** Creates key argument `arg`, which must not exist, with the open set as its value. Returns the new entry. */
 export function createSet(ctx: CommandContext, arg: number, sets: Sets): number {
   const { buf, starts, ends } = ctx.args;
   const { root, encoding } = sets;
@@ -71,8 +75,8 @@ export function settleRemoval(
 }
 
 /**
- * Stores an empty result: replies 0 and removes key argument `arg`, whose entry is `old`. With `recordsValue` the
- * removal is recorded instead of the command.
+ * Handles an empty result of a STORE command: replies 0 and deletes key argument `arg` if its entry `old` is not 0. If
+ * `recordsValue` is true, the deletion is journaled instead of the command.
  */
 export function storeNothing(
   ctx: CommandContext,
@@ -114,7 +118,7 @@ export function storeMembers(
   if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply)) return;
   sets.createIn(encoding);
   for (let i = 0; i < count; i++) {
-    // A listpack that cannot hold all members is converted before it is filled.
+    // Convert a listpack that cannot hold all `count` members to a hash table now, rather than after filling it.
     if (sets.encoding === SET_ENCODING.list) sets.expect(sets.root, sets.encoding, count);
     sets.addMissing(bytes, starts[i], starts[i] + lengths[i]);
   }

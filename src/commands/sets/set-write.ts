@@ -84,8 +84,8 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 }
 
 /**
- * Adds argument 3 to the set `target` at key argument 2, or creates the set if `target` is 0. Returns false if it was a
- * member before.
+ * Adds argument 3 to the set `target` at key argument 2, and creates the set if `target` is 0. Returns false if the
+ * member was already present.
  */
 function addTo(ctx: CommandContext, target: number, args: Args): boolean {
   const ks = ctx.space(2);

@@ -17,19 +17,19 @@ import { reserveMembers } from './sorted-set-store.ts';
 const { increment: INCREMENT, onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 const { onlyGreater: ONLY_GREATER, onlyLess: ONLY_LESS } = ADD_FLAG;
 const { refused: REFUSED, updated: UPDATED, added: ADDED, notANumber: NOT_A_NUMBER } = ADD_RESULT;
-/** The option CH, besides the ADD_FLAGs: the reply counts updated members, too. */
+/** The flag for the CH option, which is combined with the ADD_FLAG bits: the reply also counts updated members. */
 export const CHANGED = 1 << 16;
 
-/** The options of ZADD that decide what it changes. */
+/** The names and flags of the ZADD options that affect the data, and so must appear in a journal record. */
 const OPTIONS = Object.entries({ NX: ONLY_NEW, XX: ONLY_PRESENT, GT: ONLY_GREATER, LT: ONLY_LESS, INCR: INCREMENT });
 
 const NOT_A_NUMBER_ERROR = 'ERR resulting score is not a number (NaN)';
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_MEMBER_BYTES} bytes at most`;
 
-/** Scores of the running command, by pair. */
+/** The parsed scores of the running command, one per score-member pair. */
 let scores = new Float64Array(256);
 
-/** Returns the flag of the option at argument `i`, or 0 if it is none. */
+/** Returns the flag for the option in argument `i`, or 0 if the argument is not an option. */
 function optionAt(args: Args, i: number): number {
   if (args.equalsIgnoreCase(i, 'nx')) return ONLY_NEW;
   if (args.equalsIgnoreCase(i, 'xx')) return ONLY_PRESENT;
@@ -80,7 +80,7 @@ export function addPairs(ctx: CommandContext, args: Args, first: number, flags: 
   addScored(ctx, args, first + 1, 2, pairs, flags, reply);
 }
 
-/** Returns the buffer from which `addScored` takes the scores of `pairs` members. */
+/** Returns a reused buffer with capacity for `pairs` scores. The caller fills it before calling `addScored`. */
 export function reserveForScores(pairs: number): Float64Array {
   if (scores.length < pairs) scores = newArray(Float64Array, pairs * 2);
   return scores;
@@ -139,7 +139,7 @@ export function addScored(
   else reply.double(sets.score);
 }
 
-/** Records the call of `addScored` as a ZADD with decimal scores. */
+/** Journals the effect of `addScored` as a ZADD with decimal scores, because Valkey rejects hexadecimal scores. */
 function recordInDecimal(
   ctx: CommandContext,
   args: Args,

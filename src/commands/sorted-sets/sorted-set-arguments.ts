@@ -1,4 +1,4 @@
-/** Parsers of ranges and numbers. They write the error reply themselves. */
+/** Parsers for range and number arguments. Each parser writes its own error reply. */
 
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
@@ -17,8 +17,8 @@ const ZERO = 48;
 const LETTER_X = 120;
 
 /**
- * Returns true if one of the arguments from `first` to `end` - 1, which are numbers, is hexadecimal, as in `0x1p3`.
- * Valkey 9 rejects those, also from its master, so no record may have them.
+ * Returns true if any of the numeric arguments `first` to `end` - 1 is hexadecimal, such as `0x1p3`. Valkey 9 rejects
+ * such numbers, even from its master, so they must not appear in a record.
  */
 export function hasHexadecimal({ buf, starts, ends }: Args, first: number, end: number): boolean {
   for (let arg = first; arg < end; arg++)
@@ -32,7 +32,7 @@ export class RankRange {
   from = 0;
   to = 0;
 
-  /** Sets from … to - 1 to the ranks `start` … `stop` of `count` elements. */
+  /** Converts the inclusive ranks `start` and `stop` to the half-open range [from, to), clamped to `count` elements. */
   resolve(start: number, stop: number, count: number): void {
     if (start < 0) start = Math.max(0, start + count);
     if (stop < 0) stop += count;
@@ -55,7 +55,7 @@ export function parseScoreArguments(
   return false;
 }
 
-/** Works like `parseScoreArguments` for a range of members. */
+/** Like `parseScoreArguments`, but for a lexicographical range. */
 export function parseLexArguments(range: LexRange, args: Args, min: number, max: number, reply: ReplyWriter): boolean {
   const { buf, starts, ends } = args;
   if (range.parse(buf, starts[min], ends[min], starts[max], ends[max])) return true;

@@ -16,18 +16,18 @@ import { atLeastArgument, hasHexadecimal } from './sorted-set-arguments.ts';
 import { CombineInput, type ElementVisitor } from './sorted-set-inputs.ts';
 import { storeCollected } from './sorted-set-store.ts';
 
-/** The modes of AGGREGATE. `count` adds up the weights of the inputs that have the member, not its scores. */
+/** The modes of AGGREGATE. `count` sums the weights of the inputs that contain the member, and ignores its scores. */
 const AGGREGATE = { sum: 0, min: 1, max: 2, count: 3 } as const;
 export const OPERATION = { union: 0, inter: 1, diff: 2 } as const;
 
 const HEAP_BYTES_PER_INPUT = 256;
 const POOLED_INPUTS = 1024;
 
-/** What distinguishes the commands of this file. */
+/** Describes one variant of ZUNION, ZINTER or ZDIFF. */
 export interface CombineForm {
   readonly name: string;
   readonly operation: number;
-  /** The event of a command that stores its result, or null if the result is the reply. */
+  /** The keyspace event of a STORE variant, or null if the command returns its result. */
   readonly event: KeyEvent | null;
   readonly cardinalityOnly: boolean;
 }
@@ -112,8 +112,8 @@ class Combination implements ElementVisitor {
   }
 
   /**
-   * True for AGGREGATE COUNT, which Redis 7 does not know, and for weights that Valkey rejects. The journal then gets
-   * the result.
+   * True if the result must be journaled instead of the command: for AGGREGATE COUNT, which Redis 7 does not support,
+   * and for hexadecimal weights, which Valkey rejects.
    */
   get isForeign(): boolean {
     return this.aggregate === AGGREGATE.count || this.hasHexadecimalWeight;
@@ -124,7 +124,7 @@ class Combination implements ElementVisitor {
     const { inputs } = this;
     this.collector.clear();
     this.count = 0;
-    // The smallest input goes first, as in Redis: sums of doubles depend on the order.
+    // Process the smallest input first, as Redis does, because floating-point sums depend on the order.
     if (this.operation !== OPERATION.diff) inputs.sort((a, b) => a.count - b.count);
     const rounds = this.operation === OPERATION.union ? inputs.length : 1;
     if (this.operation === OPERATION.inter && inputs[0].count === 0) return 0;
@@ -178,8 +178,8 @@ class Combination implements ElementVisitor {
   }
 
   /**
-   * Returns NaN for 0 × infinity. As in Redis, an intersection aggregates the NaN of any input but the first: SUM then
-   * gives 0, and MIN and MAX ignore the input.
+   * Returns the weighted score, which is NaN for 0 × infinity. As in Redis, an intersection passes such a NaN from any
+   * input but the first on to the aggregation: SUM then yields 0, and MIN and MAX ignore that input.
    */
   private product(input: CombineInput, score: number): number {
     return this.aggregate === AGGREGATE.count ? input.weight : input.weight * score;
@@ -197,7 +197,7 @@ class Combination implements ElementVisitor {
     return Number.isNaN(sum) ? 0 : sum;
   }
 
-  /** Writes the members in order. */
+  /** Replies with the sorted result, including the scores if WITHSCORES was given. */
   reply(reply: ReplyWriter): void {
     const { collector, withScores } = this;
     const inPairs = withScores && reply.resp === 3;

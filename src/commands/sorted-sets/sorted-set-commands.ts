@@ -185,7 +185,7 @@ function ranker(name: string, isReversed: boolean): CommandSpec {
 
 const SORT_BY = optional(oneOf('sortby', token('BYSCORE'), token('BYLEX')));
 
-/** Describes ZRANGE or one of its older forms. `options` follow the key. */
+/** Builds the spec of ZRANGE or one of its deprecated variants. `options` lists the arguments after the key. */
 function ranger(
   name: string,
   since: string,

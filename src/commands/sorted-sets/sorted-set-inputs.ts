@@ -10,20 +10,26 @@ import { SET_ENCODING, SetCursor } from '../../storage/types/sets/set-value.ts';
 import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { listpackIndex } from '../sets/listpack-indexes.ts';
 
-/** The score of the members of a set. */
+/** The score assigned to the members of a plain set. */
 const MEMBER_SCORE = 1;
-/** The inputs share one cursor, because it takes a kilobyte of the heap and only one input is visited at a time. */
+/**
+ * One cursor is shared by all inputs, because a cursor takes about a kilobyte of heap and only one input is iterated at
+ * a time.
+ */
 const cursor = reused(new SetCursor());
 
 /**
- * `element` gets one element after the other and returns false to stop. It may look members up with CombineInput.find
- * only.
+ * Callback for `CombineInput.visit`. `element` is called for each element and returns false to stop the iteration.
+ * Inside it, members may be looked up only through `CombineInput.find`.
  */
 export interface ElementVisitor {
   element(buf: Buffer, start: number, end: number, score: number): boolean;
 }
 
-/** Reads all three kinds alike. After `open` it is valid under the latch, until the key changes. */
+/**
+ * A uniform read-only view of a sorted set, a set or a missing key. After `open`, it is valid while the latch is held
+ * and the key is unchanged.
+ */
 export class CombineInput implements ElementVisitor {
   /** Number of members. */
   count = 0;
@@ -34,7 +40,7 @@ export class CombineInput implements ElementVisitor {
   private root = 0;
   private encoding = 0;
   private type = TYPE_SORTED_SET;
-  /** A copy of the elements that is faster to search, or null. */
+  /** A temporary hash index of the elements (see `listpackIndex`), or null. */
   private index: ScoreCollector | null = null;
 
   /** Looks up key argument `arg`. Returns false if it is neither a set nor a sorted set. */
@@ -79,7 +85,10 @@ export class CombineInput implements ElementVisitor {
     }
   }
 
-  /** Prepares input number `position` for about `lookUps` calls of `find`. No input may be in `visit` meanwhile. */
+  /**
+   * Builds a hash index for this input, number `position`, if it is a listpack and about `lookUps` calls of `find` make
+   * that worthwhile. Must not be called while any input is inside `visit`.
+   */
   expectLookUps(position: number, lookUps: number): void {
     if (this.count === 0 || this.encoding !== (this.type === TYPE_SET ? SET_ENCODING.list : COMPACT)) return;
     this.index = listpackIndex(position, this.count, this.space.arena.blockBytes(this.root), lookUps);

@@ -1,4 +1,4 @@
-/** ZPOPMIN, ZPOPMAX, ZMPOP, and what they share with the blocking commands. */
+/** ZPOPMIN, ZPOPMAX and ZMPOP, and the helpers that their blocking variants share. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -30,8 +30,9 @@ function setCount(ctx: CommandContext): number {
 }
 
 /**
- * Removes `count` elements from an end of the set that was looked up at key argument `arg`, and writes their members
- * and scores. The set must have that many elements, and the caller has written the array header.
+ * Pops the `count` lowest or highest elements of the sorted set in `ctx.entry`, which belongs to key argument `arg`,
+ * and replies with their members and scores. The set must contain that many elements, and the caller must have written
+ * the array header.
  */
 export function popElements(
   ctx: CommandContext,
@@ -83,7 +84,7 @@ export class PopRequest {
   isMax = false;
   count = 1;
 
-  /** Parses from the number of keys on. Returns false after an error reply. */
+  /** Parses the arguments starting at `numkeysAt`, which holds `numkeys`. Returns false after an error reply. */
   parse(args: Args, numkeysAt: number, reply: ReplyWriter): boolean {
     this.keys = atLeastArgument(args, numkeysAt, 1, reply, NUMKEYS_ERROR);
     if (Number.isNaN(this.keys)) return false;
@@ -124,7 +125,8 @@ export function zmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 }
 
 /**
- * Pops from the set that was looked up at key argument `arg`, writes the key and the elements, and records the effect.
+ * Pops from the sorted set in `ctx.entry`, which belongs to key argument `arg`. Replies with the key and the elements,
+ * and journals the pop.
  */
 export function popForReply(ctx: CommandContext, args: Args, arg: number, asked: PopRequest, reply: ReplyWriter): void {
   const popped = Math.min(asked.count, setCount(ctx));

@@ -1,4 +1,4 @@
-/** ZRANGE, its older forms and ZRANGESTORE. All ranges are resolved to ranks. */
+/** ZRANGE, its deprecated variants, and ZRANGESTORE. Every kind of range is first converted to a range of ranks. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -14,7 +14,10 @@ import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-valu
 import { hasHexadecimal, parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { storeCollected } from './sorted-set-store.ts';
 
-/** The kinds of range. With `open` the options BYSCORE, BYLEX and REV decide. */
+/**
+ * The kinds of range. In BY and DIRECTION, `open` means that the command leaves the choice to the options BYSCORE,
+ * BYLEX and REV.
+ */
 export const BY = { open: 0, rank: 1, score: 2, lex: 3 } as const;
 export const DIRECTION = { open: 0, forward: 1, reverse: 2 } as const;
 
@@ -26,7 +29,7 @@ class RangeRequest {
   by: number = BY.open;
   isReversed = false;
   withScores = false;
-  /** The resolved range has the ranks from … to - 1, in ascending order for both directions. */
+  /** The resolved range of ranks [from, to). The ranks are ascending, even for a reversed range. */
   from = 0;
   to = 0;
   private hasLimit = false;
@@ -95,7 +98,7 @@ class RangeRequest {
     return parseLexArguments(this.members, args, min, max, reply);
   }
 
-  /** Sets `from` and `to`. */
+  /** Converts the parsed range and LIMIT to the ranks `from` and `to` within the given sorted set. */
   resolve(sets: SortedSets, root: number, encoding: number): void {
     if (this.by === BY.rank) {
       const count = sets.count(root, encoding);
@@ -118,7 +121,7 @@ class RangeRequest {
 const request = new RangeRequest();
 const collector = new ScoreCollector();
 
-/** Runs ZRANGE, and its older forms, which fix `by` and `direction`. */
+/** Runs ZRANGE and its deprecated variants. The variants pass fixed values for `by` and `direction`. */
 export function zrange(ctx: CommandContext, args: Args, by: number, direction: number, reply: ReplyWriter): void {
   if (!request.parse(args, 1, false, by, direction, reply) || !typedRead(ctx, 1, TYPE_SORTED_SET, reply)) return;
   const { ks, entry } = ctx;

@@ -35,8 +35,8 @@ export function zrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 /**
- * Removes the elements with the ranks from … to - 1 and replies. If few elements remain, they are copied to a new set,
- * and the old set is freed in steps: the latch is held only as long as the copying takes.
+ * Removes the elements with the ranks [from, to) and replies with their number. If few elements remain, they are copied
+ * to a new set and the old set is freed incrementally, so the latch is held only for the duration of the copy.
  */
 function removeRanks(ctx: CommandContext, from: number, to: number, event: KeyEvent, reply: ReplyWriter): void {
   const { ks, entry } = ctx;
@@ -86,7 +86,8 @@ export function zremrangebylex(ctx: CommandContext, args: Args, reply: ReplyWrit
   const sets = ks.values.sortedSets;
   sets.lexRange(ks.structure(entry), ks.encodingOf(entry), lexRange);
   const { from, to } = sets;
-  // A replay could find another range, so the record names the ranks (rule "closed records").
+  // If the scores differ, the lexicographical range depends on the internal layout, and a replay could select other
+  // members. Journal the ranks instead (rule "closed records").
   if (from < to && sets.hasMixedScores(ks.structure(entry), ks.encodingOf(entry))) recordRanks(ctx, args, from, to);
   removeRanks(ctx, from, to, SORTED_SET_EVENT.zremrangebylex, reply);
 }

@@ -26,7 +26,7 @@ export const SORTED_SET_WALK: MemberWalk = {
       sets.loadMember();
       if (!replyIfMatched(pattern, reply)) continue;
       replies += namesOnly ? 1 : 2;
-      // A listpack has the text of the score.
+      // A listpack stores the score as a string, so reply with it unchanged.
       if (!namesOnly && sets.loadStoredScore()) reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
     }
     return replies;
@@ -41,7 +41,7 @@ export const SORTED_SET_WALK: MemberWalk = {
   },
 };
 
-/** Writes the loaded member and returns true, if the member matches the pattern. */
+/** Replies with the loaded member if it matches the pattern. Returns true if it matched. */
 function replyIfMatched(pattern: GlobPattern, reply: ReplyWriter): boolean {
   if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return false;
   reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);

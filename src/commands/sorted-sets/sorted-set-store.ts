@@ -1,4 +1,4 @@
-/** Shared by the commands: reserving memory, removing an emptied set, storing a result. */
+/** Helpers for the sorted set commands: reserving memory, deleting an emptied set, and storing a result. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -16,7 +16,10 @@ import { storeNothing } from '../sets/set-store.ts';
 const FEW_MEMBERS = 64;
 const FEW_BYTES = 64 * 1024;
 
-/** Reserves memory for `members` more members of the set that was looked up. Returns false after an error reply. */
+/**
+ * Reserves memory for adding `members` members to the sorted set in `ctx.entry` (0 for a new set). Returns false after
+ * an OOM reply.
+ */
 export function reserveMembers(ctx: CommandContext, members: number, memberBytes: number, reply: ReplyWriter): boolean {
   const { ks, entry } = ctx;
   const sets = ks.values.sortedSets;
@@ -49,9 +52,9 @@ export function settleRemoval(
 }
 
 /**
- * Stores the collected, sorted members at key argument `arg`, replaces a value of any type, and replies with their
- * number. Without members the key is removed. The value is recorded instead of the command if that reads other
- * shards, or if it `mayDiffer` in a replay.
+ * Stores the sorted members in `collector` at key argument `arg`, overwriting a value of any type, and replies with
+ * their number. If there are no members, deletes the key. The value is journaled instead of the command if the command
+ * spans several shards, or if `mayDiffer` says that a replay could produce a different result.
  */
 export function storeCollected(
   ctx: CommandContext,

@@ -13,7 +13,7 @@ import { effectArgument, effectId, replyId, streamsOf } from './stream-arguments
 import { StreamTrimming } from './stream-trimming.ts';
 
 const TOO_SMALL = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
-/** The executor has reserved at least this much besides the arguments. */
+/** The default memory reservation of a write command leaves at least this many bytes in addition to its arguments. */
 const RESERVED_BYTES = 512 * 1024;
 
 const trimming = new StreamTrimming();
@@ -46,7 +46,10 @@ function chooseId(nowMs: number): boolean {
   return id.compare(lastId) > 0;
 }
 
-/** Chooses the id of the new entry. Returns an error text if it cannot be added, or null. */
+/**
+ * Chooses the ID of the new entry and validates the entry. Returns an error message if it cannot be added, otherwise
+ * null.
+ */
 function refusal(streams: Streams, root: number, nowMs: number, bytes: number): string | null {
   if (root === 0) lastId.setZero();
   else streams.loadId(root, STREAM_LAST_ID, lastId);
@@ -73,7 +76,8 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     idempotent.open(args, first);
     if (trimming.idForm === ID_FORM.none && idempotent.find(ctx, streams, root, id))
       return repeated(ctx, args, streams, root, reply);
-    // Redis 8 journals a repetition as it was sent.
+    // An idempotent XADD record without an explicit ID is a duplicate, which Redis 8 journals as the client sent it.
+    // Add nothing.
     if (trimming.idForm === ID_FORM.none && ctx.isRecord) return reply.null();
   }
   let bytes = 0;
@@ -99,7 +103,10 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (isIdempotent) idempotent.record(ctx, args, streams, root, id, false);
 }
 
-/** Answers a repeated XADD, whose producer has already added the entry `id`. */
+/**
+ * Handles a duplicate idempotent XADD: replies with `id`, the entry that the producer added earlier, and counts the
+ * duplicate.
+ */
 function repeated(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
   replyId(reply, id);
   trimming.idempotent.record(ctx, args, streams, root, id, true);

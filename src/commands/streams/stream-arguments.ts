@@ -1,4 +1,4 @@
-/** Ids in arguments; ids and entries in replies. */
+/** Helpers for the stream commands: parsing IDs in arguments, and writing IDs and entries to replies and records. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -17,12 +17,12 @@ export const INVALID_ID = 'ERR Invalid stream ID specified as stream command arg
 const text = Buffer.alloc(ID_TEXT_BYTES);
 const MAX_I64 = 2n ** 63n - 1n;
 
-/** Returns the streams of the keyspace of the last look-up. */
+/** Returns the stream accessor of `ctx.ks`, the keyspace of the most recent key lookup. */
 export function streamsOf(ctx: CommandContext): Streams {
   return ctx.ks.values.streams;
 }
 
-/** Parses an id, whose default sequence is 0. Returns false after an error reply. */
+/** Parses a stream ID into `id`. A missing sequence number defaults to 0. Returns false after an error reply. */
 export function idArgument(args: Args, index: number, id: StreamId, reply: ReplyWriter): boolean {
   if (id.parse(args.buf, args.starts[index], args.ends[index], false) === ID_FORM.whole) return true;
   reply.error(INVALID_ID);
@@ -30,8 +30,8 @@ export function idArgument(args: Args, index: number, id: StreamId, reply: Reply
 }
 
 /**
- * Parses an end of an interval; an exclusive one is moved by one id, so that `id` is inclusive. Returns false after an
- * error reply.
+ * Parses the start or end of an ID range into `id`. An exclusive bound is incremented or decremented, so that `id` is
+ * always inclusive. Returns false after an error reply.
  */
 export function endArgument(args: Args, index: number, id: StreamId, isStart: boolean, reply: ReplyWriter): boolean {
   const end = id.parseEnd(args.buf, args.starts[index], args.ends[index], isStart);
@@ -54,7 +54,7 @@ export function isCharacterArgument(args: Args, index: number, character: string
   return args.length(index) === 1 && args.buf[args.starts[index]] === character.charCodeAt(0);
 }
 
-/** Returns argument `index` for an error message: as in Redis, it ends before the first NUL byte. */
+/** Returns argument `index` for use in an error message, truncated at the first NUL byte as in Redis. */
 export function quoted(args: Args, index: number): string {
   const words = args.text(index);
   const nul = words.indexOf('\0');
@@ -82,21 +82,21 @@ function replyElement(reply: ReplyWriter, element: ElementReader): void {
   else reply.bulkText(element.integerText());
 }
 
-/** Writes how often an entry was delivered. */
+/** Replies with a delivery count. MAX_DELIVERY_COUNT is written as the maximum int64. */
 export function replyTimes(reply: ReplyWriter, times: number): void {
   if (times === MAX_TIMES) reply.bigInteger(MAX_I64);
   else reply.integer(times);
 }
 
-/** Adds a delivery count to a record. MAX_TIMES is written as the greatest signed integer of 64 bits. */
+/** Adds a delivery count to a record. MAX_DELIVERY_COUNT is written as the maximum int64. */
 export function effectTimes(effect: RecordWriter, times: number): void {
   if (times === MAX_TIMES) effect.argBig(MAX_I64);
   else effect.argNumber(times);
 }
 
 /**
- * Writes the entry at the cursor: id, fields and values. `more` is the number of elements that the caller writes after
- * these two.
+ * Replies with the entry at the cursor as [ID, [field, value, …]]. `more` is the number of further elements that the
+ * caller appends to the outer array.
  */
 export function replyEntry(reply: ReplyWriter, cursor: StreamCursor, more = 0): void {
   reply.array(2 + more);

@@ -103,7 +103,10 @@ function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: Re
   return false;
 }
 
-/** Removes a pending entry that was deleted from the stream. */
+/**
+ * Removes an entry that has been deleted from the stream from the group's pending entries list (PEL), and journals
+ * XACK.
+ */
 function forget(ctx: CommandContext, args: Args, entry: number, entryId: StreamId): void {
   access.streams.groups.acknowledge(access.group, entry);
   effectAcknowledged(ctx, args, KEY, GROUP, entryId);
@@ -129,7 +132,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     groups.setLastId(access.group, lastId);
     recount(access.streams, access.root, access.group, lastId);
   }
-  // The times in a replayed record are trusted.
+  // Clamp an invalid or future delivery time to now. A delivery time in a record is kept as it is.
   const isReplay = ctx.isRecord && deliveredMs >= 0;
   if (!isReplay && (deliveredMs < 0 || deliveredMs > ctx.nowMs)) deliveredMs = ctx.nowMs;
   const consumer = claimant(ctx, args);
@@ -140,7 +143,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     if (!claim(ctx, args, consumer)) continue;
     replyClaimed(reply);
     claimed++;
-    // The effect of the claim contains the group's last id.
+    // The journaled XCLAIM already carries the group's last ID, so no separate XGROUP SETID is needed.
     isAhead = false;
   }
   reply.arrayBefore(mark, claimed);
@@ -220,7 +223,7 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
       replyClaimed(reply);
       claimed++;
     }
-    // The look-ups have moved the cursor.
+    // Seek to the next ID again, because the lookups above have moved the PEL cursor.
     isMore = id.increment() && pending.seek(tree, id);
   }
   reply.arrayBefore(mark, claimed);
@@ -228,8 +231,8 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
 }
 
 /**
- * Writes the deleted ids after the claimed entries, and inserts the next start id before them: that of `next`, 0-0 if
- * it is 0.
+ * Completes the reply of XAUTOCLAIM, whose array of claimed entries starts at `mark`. Inserts the next cursor before
+ * that array (the ID of pending entry `next`, or 0-0 if `next` is 0), and appends the deleted IDs.
  */
 function replyAround(reply: ReplyWriter, mark: number, next: number, deleted: readonly StreamId[]): void {
   reply.array(deleted.length);

@@ -1,4 +1,4 @@
-/** Stream commands. Those on consumer groups are in stream-group-commands.ts. */
+/** Specs of the stream commands. The consumer group commands are in stream-group-commands.ts. */
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';

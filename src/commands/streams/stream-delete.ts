@@ -1,4 +1,4 @@
-/** XDELEX and XACKDEL: they delete entries by their ids, and say for each what has become of it. */
+/** XDELEX and XACKDEL, which delete entries by ID and reply with a status code for each ID. */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -17,8 +17,8 @@ import { GroupReferences, REFERENCES, referencesArgument } from './stream-refere
 
 const GROUP = 2;
 /**
- * The replies for each id. `missing` means that there is no such entry, or that it is not pending in the group; `kept`
- * that a group still refers to it.
+ * The status code for each ID. `missing`: the entry does not exist or, for XACKDEL, is not pending in the group.
+ * `kept`: the entry was not deleted because a group still references it.
  */
 const OUTCOME = { missing: -1, deleted: 1, kept: 2 } as const;
 
@@ -70,7 +70,10 @@ function replyMissing(reply: ReplyWriter): void {
   for (let i = 0; i < ids; i++) reply.integer(OUTCOME.missing);
 }
 
-/** Records `name key … id …` for the ids that are not missing. With `group`, the name of the group follows the key. */
+/**
+ * Journals `name key [group] id …` for the IDs whose outcome is `deleted`, and also `kept` unless `onlyDeleted`. The
+ * group name is included if `group` is true.
+ */
 function effectOutcomes(ctx: CommandContext, args: Args, name: string, group: boolean, onlyDeleted: boolean): void {
   let count = 0;
   for (let i = 0; i < ids; i++) if (isRecorded(outcomes[i], onlyDeleted)) count++;
@@ -104,7 +107,7 @@ export function xdelex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   let deleted = 0;
   for (let i = 0; i < ids; i++) {
     id.parse(args.buf, args.starts[firstId + i], args.ends[firstId + i], false);
-    // This also drops the references to entries that were deleted before.
+    // DELREF removes the ID from all pending entries lists, even if the entry itself was deleted earlier.
     if (references === REFERENCES.drop) groupReferences.drop(id);
     // As in Redis, a referenced id counts as kept even if there is no such entry.
     if (references === REFERENCES.protect && groupReferences.isReferenced(id)) {

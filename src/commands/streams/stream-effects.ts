@@ -1,4 +1,6 @@
-/** Effects of the consumer group commands: they record the state that a command leaves. */
+/**
+ * Journal records for the consumer group commands. They describe the resulting state rather than the original command.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { NO_WRITER } from '../../engine/api/records/record-sink.ts';
@@ -14,7 +16,10 @@ const IDS_PER_RECORD = 1000;
 const id = new StreamId();
 const lastId = new StreamId();
 
-/** Records the pending entry `entry`. */
+/**
+ * Journals the state of pending entry `entry` as an XCLAIM: its consumer, delivery time and delivery count, and the
+ * group's last ID. `key` and `groupName` are argument indexes.
+ */
 export function effectClaim(
   ctx: CommandContext,
   args: Args,
@@ -47,7 +52,7 @@ export function effectClaim(
   effectId(effect, lastId);
 }
 
-/** Records how far the group has read. */
+/** Journals the group's last delivered ID and entries-read counter as XGROUP SETID. */
 export function effectGroup(
   ctx: CommandContext,
   args: Args,
@@ -68,7 +73,7 @@ export function effectGroup(
   effect.argBig(streams.groups.entriesRead(group));
 }
 
-/** Records that the consumer exists. */
+/** Journals the creation of a consumer as XGROUP CREATECONSUMER. */
 export function effectConsumer(
   ctx: CommandContext,
   args: Args,
@@ -106,7 +111,7 @@ export function effectIds(ctx: CommandContext, args: Args, streams: Streams, gro
   }
 }
 
-/** Records that an entry is no longer pending. */
+/** Journals an XACK that removes `entryId` from the group's pending entries list. */
 export function effectAcknowledged(
   ctx: CommandContext,
   args: Args,

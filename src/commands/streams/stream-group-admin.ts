@@ -38,7 +38,8 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
     } else if (i + 1 < args.count && args.equalsIgnoreCase(i, 'entriesread')) {
       const count = exactArgument(args, ++i, reply);
       if (count === null) return false;
-      // Redis records a negative number after its counter has overflowed; the group's position must move anyway.
+      // Accept any negative count in a record. Redis propagates one after its counter has overflowed, and the group's
+      // last ID must still be updated.
       if (count < -1n && !ctx.isRecord) {
         reply.error('ERR value for ENTRIESREAD must be positive or -1');
         return false;
@@ -67,10 +68,13 @@ function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: b
   return false;
 }
 
-/** Returns ENTRIESREAD, at most the number of entries ever added to the stream: a group cannot have read more. */
+/**
+ * Returns the ENTRIESREAD option, capped at the number of entries ever added to the stream, because a group cannot have
+ * read more.
+ */
 function cappedEntriesRead(root: number): bigint {
   const added = access.streams.exactEntriesAdded(root);
-  // The number of entries added is negative after it has overflowed, and then it is no limit.
+  // A negative entries-added counter has overflowed, and is not used as a cap.
   return added >= 0n && entriesRead > added ? added : entriesRead;
 }
 
@@ -111,7 +115,8 @@ export function xgroupSetid(ctx: CommandContext, args: Args, reply: ReplyWriter)
   else if (isCharacterArgument(args, 4, '+')) id.setMax();
   else if (id.parse(args.buf, args.starts[4], args.ends[4], false) !== ID_FORM.whole) return reply.error(INVALID_ID);
   streams.groups.setLastId(group, id);
-  // A record restores a counter exactly. Reading after SETID, and XSETID, can leave it above the entries added.
+  // Do not cap the counter in a record, which must restore it exactly. XSETID, or reading after SETID, can leave it
+  // above the number of entries added.
   const count = ctx.isRecord ? entriesRead : cappedEntriesRead(root);
   streams.groups.setEntriesRead(group, count);
   if (count !== entriesRead) effectGroup(ctx, args, KEY, GROUP, streams, group);

@@ -9,7 +9,7 @@ import { MAX_GROUP_NAME_BYTES } from '../../storage/types/streams/stream-group.t
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { quoted, streamsOf } from './stream-arguments.ts';
 
-/** The stream and the group of the running command. */
+/** Looks up and holds the stream and the consumer group of the running command. */
 export class GroupAccess {
   streams!: Streams;
   root = 0;
@@ -43,7 +43,9 @@ export class GroupAccess {
   }
 }
 
-/** Returns the error text for a key that exists, but lacks the group. */
+/**
+ * Returns the NOGROUP error message for a key that exists but has no such group. `key` and `name` are argument indexes.
+ */
 export function noGroupError(args: Args, key: number, name: number): string {
   return `NOGROUP No such consumer group '${quoted(args, name)}' for key name '${quoted(args, key)}'`;
 }

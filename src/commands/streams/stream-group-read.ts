@@ -1,9 +1,10 @@
 /**
- * XREADGROUP. Its effects are XCLAIM for each entry and XGROUP SETID for the position of a group. CLAIM is in
- * stream-idle-claim.ts.
+ * XREADGROUP. It is journaled as one XCLAIM per delivered entry and an XGROUP SETID for the group's position. The CLAIM
+ * option is implemented in stream-idle-claim.ts.
  *
- * A blocked client runs it again when one of its streams has grown, was removed or replaced, or lost the group; then
- * the reply is an error. That run reads only the streams whose shards are held.
+ * For a blocked client, the command is re-executed when one of its streams gets a new entry. It is also re-executed,
+ * and then replies with an error, when a stream is deleted or replaced or the group is destroyed. A re-execution reads
+ * only the streams whose shard latches are held.
  */
 
 import { WORK_PER_STEP } from '../../engine/api/budget.ts';
@@ -31,8 +32,8 @@ import { StreamReadRequest } from './stream-read-request.ts';
 const NONE: readonly number[] = [];
 const request = new StreamReadRequest();
 /**
- * The id after which to read the consumer's pending entries, for each key. The greatest id means that new entries are
- * read.
+ * For each key, the ID after which to read the consumer's pending entries. The maximum ID stands for `>`, which reads
+ * new entries.
  */
 const after: StreamId[] = [];
 const start = new StreamId();
@@ -50,7 +51,7 @@ let key = 0;
 export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parse(args, true);
   if (error !== null) return reply.error(error);
-  // The names of the group and the consumer are looked up several times in each stream.
+  // Charge the budget for long group and consumer names, because they are looked up several times per stream.
   const work = 4 * request.keys * (args.length(request.group) + args.length(request.group + 1));
   if (work > WORK_PER_STEP) ctx.budget.spend(work);
   reserveForIds(after, request.keys);
@@ -75,8 +76,8 @@ export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter):
 }
 
 /**
- * Blocks the client until it can have an entry. Those that become idle meanwhile are found because the command runs
- * again.
+ * Blocks an XREADGROUP with CLAIM. No write signals that a pending entry has become idle, so the wait times out when
+ * the next entry may be idle, and the command is re-executed with the remaining BLOCK time.
  */
 function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { firstKey, keys, blockMs, blockAt, claimIdleMs } = request;
@@ -92,7 +93,9 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   waitForKeys(ctx, rest, firstKey, keys, WAITER_KIND.group, waitMs, reply, true);
 }
 
-/** Returns true if a blocked client is being served and the shard of key number `i` is not held. */
+/**
+ * Returns true if the command is being re-executed for a blocked client and the latch for key number `i` is not held.
+ */
 function isElsewhere(ctx: CommandContext, i: number): boolean {
   return ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[request.firstKey + i]);
 }
@@ -153,7 +156,7 @@ function hasNewEntries(): boolean {
   return greatest.compare(lastId) > 0;
 }
 
-/** Returns up to `max` pending entries that CLAIM asks for. */
+/** Returns up to `max` pending entries that have been idle long enough for the CLAIM option, or none without CLAIM. */
 function idleOnes(ctx: CommandContext, max: number): readonly number[] {
   if (request.claimIdleMs < 0) return NONE;
   return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, max);
@@ -170,7 +173,7 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   const byTime = pending.byTimeOf(group);
   const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
   if (!after[i].isMax()) {
-    // Entries of the history are delivered again, so they move in the index by delivery time.
+    // Reading the consumer's history redelivers its pending entries, which reinserts them into the delivery time index.
     const again = known === 0 || byTime === 0 ? 0 : Math.min(groups.ownCount(known), max);
     return creation + (again === 0 ? 0 : pending.byTime.tree.growthBytes(again, byTime));
   }
@@ -183,7 +186,10 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   return creation + orderBytes + (entries === 0 ? 0 : pending.growthBytes(entries, group, own));
 }
 
-/** Writes the entries for the consumer. Returns false, and writes nothing, if there are none. */
+/**
+ * Delivers entries from all requested streams to the consumer and replies with them. Returns false, without a reply, if
+ * there is nothing to return.
+ */
 function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   const mark = reply.mark();
   let served = 0;
@@ -200,7 +206,8 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     served++;
     replyStreamName(reply, args, key);
     if (isHistory) {
-      // The same stream can be named any number of times, and each time gives all of it again.
+      // Skip the history once the reply has been truncated. A command can name the same stream any number of times, and
+      // each occurrence would return the whole history again.
       if (reply.isCut) continue;
       start.copy(after[i]);
       start.increment();
@@ -255,7 +262,7 @@ function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: Re
   return entries;
 }
 
-/** Makes the entry pending for the consumer. */
+/** Adds the entry to the consumer's pending entries list and journals the delivery. */
 function deliver(ctx: CommandContext, args: Args, id: StreamId): void {
   const { groups } = streams;
   // The entry is already pending if XGROUP SETID has moved the group back.
@@ -265,7 +272,10 @@ function deliver(ctx: CommandContext, args: Args, id: StreamId): void {
   effectClaim(ctx, args, key, request.group, streams, group, entry);
 }
 
-/** Writes the consumer's pending entries after `start`; deleted ones have null in place of their fields. */
+/**
+ * Redelivers the consumer's pending entries starting at `start`. An entry that was deleted from the stream is returned
+ * with null in place of its fields.
+ */
 function replyHistory(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { groups } = streams;
   const { pending } = groups;

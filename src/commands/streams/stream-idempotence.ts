@@ -1,6 +1,6 @@
 /**
- * XADD with IDMP or IDMPAUTO adds an entry once, however often its producer sends it. The journal gets XADD without
- * these options, then XIDMPRECORD for the id; for a repetition the latter alone.
+ * Idempotent XADD (IDMP and IDMPAUTO), which adds an entry only once even if its producer resends it. A new entry is
+ * journaled as XADD without these options, followed by XIDMPRECORD. A duplicate is journaled as XIDMPRECORD only.
  */
 import { createHash } from 'node:crypto';
 import { joinBuffers } from '../../../native-free-shm/system-room.ts';
@@ -12,21 +12,24 @@ import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/streams/stream-produc
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { idsCountSince, PRODUCER_ID_TOO_LONG, recordId } from './stream-producer-ids.ts';
 
-/** Bytes of the id that IDMPAUTO makes. */
+/** The length of the idempotent ID that IDMPAUTO derives from the entry's content. */
 const AUTO_ID_BYTES = 16;
 
-/** The option of the running XADD. */
+/** The IDMP or IDMPAUTO option of the running XADD. */
 export class IdempotentAdd {
-  /** The argument index of the producer's name, or 0 without the option. Set it to 0 before each XADD. */
+  /**
+   * The argument index of the producer ID, or 0 if the option is absent. The caller must reset it to 0 before each
+   * XADD.
+   */
   producerAt = 0;
-  /** The argument index of the entry's id, or 0 if the id is made from the fields. */
+  /** The argument index of the idempotent ID, or 0 for IDMPAUTO, which derives it from the fields and values. */
   private idAt = 0;
   private producer!: Buffer;
   private entryId!: Buffer;
 
   /**
-   * Parses the option at argument `at`. Returns its last index, 0 if the argument is another word, or -1 after an error
-   * reply.
+   * Parses IDMP or IDMPAUTO at argument `at`. Returns the index of the option's last argument, 0 if argument `at` is
+   * not one of these options, or -1 after an error reply.
    */
   parse(args: Args, at: number, reply: ReplyWriter): number {
     const isAuto = args.equalsIgnoreCase(at, 'idmpauto');
@@ -51,15 +54,17 @@ export class IdempotentAdd {
     return longest > MAX_PRODUCER_ID_BYTES ? PRODUCER_ID_TOO_LONG : null;
   }
 
-  /** Reads the ids of the producer and of its entry. `first` is the argument index of the first field. */
+  /**
+   * Loads the producer ID, and loads or computes the idempotent ID. `first` is the argument index of the first field.
+   */
   open(args: Args, first: number): void {
     this.producer = args.bytes(this.producerAt);
     this.entryId = this.idAt === 0 ? fieldsId(args, first) : args.bytes(this.idAt);
   }
 
   /**
-   * Loads the id of the entry that the producer has already added. Returns false for a new entry. `root` is the
-   * stream's, or 0 if absent.
+   * Returns true if the producer has already added this entry, and loads its stream ID into `found`. `root` is the root
+   * of the stream, or 0 if the key does not exist.
    */
   find(ctx: CommandContext, streams: Streams, root: number, found: StreamId): boolean {
     const own = root === 0 ? 0 : streams.producersOf(root);
@@ -68,19 +73,22 @@ export class IdempotentAdd {
     return streams.producers.find(own, this.producer, this.entryId, since, found);
   }
 
-  /** Returns the max number of bytes that `note` may allocate. */
+  /** Returns the maximum number of bytes that `record` may allocate. */
   growthBytes(streams: Streams, root: number): number {
     const own = root === 0 ? 0 : streams.producersOf(root);
     return streams.producers.growthBytes(own, this.producer, this.entryId);
   }
 
-  /** Notes that the producer has added the entry `id`, or sent it again. */
+  /** Stores and journals that the producer has added the entry `id`, or has resent it if `isRepetition`. */
   record(ctx: CommandContext, args: Args, streams: Streams, root: number, id: StreamId, isRepetition: boolean): void {
     recordId(ctx, args, streams, root, this.producer, this.entryId, id, isRepetition);
   }
 }
 
-/** Returns an id for the fields and values from argument `first` on. Their order does not matter. */
+/**
+ * Computes the idempotent ID for IDMPAUTO: a truncated SHA-256 of the field-value pairs starting at argument `first`.
+ * The pairs are sorted first, so their order does not matter.
+ */
 function fieldsId(args: Args, first: number): Buffer {
   const pairs: Buffer[] = [];
   for (let i = first; i + 1 < args.count; i += 2) {

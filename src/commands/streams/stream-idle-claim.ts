@@ -1,6 +1,6 @@
 /**
- * XREADGROUP with CLAIM: the consumer first gets pending entries that have been idle for some time, also those of other
- * consumers.
+ * The CLAIM option of XREADGROUP: before reading new entries, the consumer claims pending entries that have been idle
+ * for a minimum time, including those of other consumers.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
@@ -10,17 +10,15 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { replyEntry, replyTimes } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 
-/**
- * A waiting client looks for idle entries again at the latest after this time, or after the idle time that it asks for
- * if that is longer.
- */
+/** A blocked client rechecks for idle entries after at most this time, or after its min-idle-time if that is longer. */
 const MIN_RETRY_MS = 100;
 
 const id = new StreamId();
 
 /**
- * Returns up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the
- * stream are left out. The group must have an index by delivery time.
+ * Returns up to `max` pending entries that have been idle for at least `minIdleMs`, longest idle first. Skips entries
+ * that were deleted from the stream. Builds the group's delivery time index if it does not exist, for which the caller
+ * must have reserved memory.
  */
 export function idleEntries(
   streams: Streams,
@@ -43,8 +41,8 @@ export function idleEntries(
 }
 
 /**
- * Gives these pending entries to the consumer, and replies for each with id, fields, idle time and number of deliveries
- * before this one. `key` and `groupName` are argument indexes.
+ * Transfers the pending `entries` to the consumer. For each entry, replies with its ID, fields, idle time and previous
+ * delivery count. `key` and `groupName` are argument indexes.
  */
 export function claimIdle(
   ctx: CommandContext,
@@ -75,13 +73,12 @@ export function claimIdle(
 }
 
 /**
- * Returns the Unix time in ms at which a client that has found nothing looks again. `minIdleMs` is the idle time that
- * it asks for.
+ * Returns the Unix time in ms at which a blocked client should recheck for entries that have been idle for `minIdleMs`.
  */
 export function nextLookMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);
-  // Entries that are delivered from now on cannot be idle before that.
+  // An entry that is delivered from now on needs at least `minIdleMs` to become idle, so it is enough to recheck then.
   const latest = nowMs + Math.max(minIdleMs, MIN_RETRY_MS);
   return next === 0 ? latest : Math.min(pending.entries.deliveredMs(next) + minIdleMs, latest);
 }

@@ -90,7 +90,7 @@ function replyCommon(reply: ReplyWriter, streams: Streams, root: number): void {
 
 const tracked = { producers: 0, ids: 0 };
 
-/** Writes the settings and numbers of idempotent producers. */
+/** Writes the settings and statistics of the stream's idempotent producers as map entries. */
 function replyProducers(reply: ReplyWriter, streams: Streams, root: number, nowMs: number): void {
   const { producers } = streams;
   const own = streams.producersOf(root);
@@ -181,7 +181,10 @@ function replyProgress(reply: ReplyWriter, streams: Streams, root: number, group
   replyCount(reply, lagOf(streams, root, group, id));
 }
 
-/** Writes up to `count` pending entries of a tree, with the names of their consumers if it is a group's tree. */
+/**
+ * Replies with up to `count` entries of the pending entries list `tree`. A group's list (`isGroup`) also shows each
+ * entry's consumer.
+ */
 function replyPending(reply: ReplyWriter, streams: Streams, tree: number, count: number, isGroup: boolean): void {
   const { groups } = streams;
   const { pending } = groups;

@@ -1,4 +1,6 @@
-/** XNACK: a consumer gives pending entries back, and others can claim them at once. */
+/**
+ * XNACK, which releases pending entries without acknowledging them, so that other consumers can claim them immediately.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -23,7 +25,7 @@ const id = new StreamId();
 // ---- arguments of the running command
 let firstId = 0;
 let ids = 0;
-/** The number of deliveries that the entries get, or -1 if the mode decides. */
+/** The delivery count from RETRYCOUNT, or -1 if the option is absent and the mode determines the count. */
 let times = -1;
 let force = false;
 
@@ -60,12 +62,12 @@ function refuse(reply: ReplyWriter, text: string): false {
   return false;
 }
 
-/** Returns the new number of deliveries of an entry that has had `before`. */
+/** Returns the new delivery count of an entry whose current count is `before`. */
 function timesAfter(args: Args, before: number): number {
   if (times >= 0) return times;
-  // The entry itself is at fault: nobody should try it again.
+  // FATAL marks the entry itself as unprocessable: set the maximum count, so that no consumer retries it.
   if (args.equalsIgnoreCase(MODE, 'fatal')) return MAX_TIMES;
-  // The consumer has not tried it.
+  // SILENT means that the consumer did not attempt to process the entry, so this delivery is not counted.
   const isLess = args.equalsIgnoreCase(MODE, 'silent') && before > 0 && before !== MAX_TIMES;
   return isLess ? before - 1 : before;
 }

@@ -52,7 +52,10 @@ export function xpending(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   else replyRange(ctx, args, reply);
 }
 
-/** Writes the number of pending entries, the first and the last id, and the number for each consumer. */
+/**
+ * Replies with the summary form of XPENDING: the number of pending entries, their smallest and greatest ID, and the
+ * number per consumer.
+ */
 function replySummary(reply: ReplyWriter): void {
   const { groups } = access.streams;
   const { pending } = groups;
@@ -84,7 +87,10 @@ function replySummary(reply: ReplyWriter): void {
   reply.arrayBefore(mark, consumers);
 }
 
-/** Writes the name of the consumer of a pending entry; an empty one if it is nacked. */
+/**
+ * Replies with the name of the consumer that owns a pending entry, or with an empty string if XNACK has released the
+ * entry.
+ */
 export function replyConsumer(reply: ReplyWriter, groups: StreamGroups, entry: number): void {
   const consumer = groups.pending.entries.consumerOf(entry);
   if (consumer === 0) return reply.bulkText('');

@@ -1,4 +1,7 @@
-/** The ids of idempotent producers: XCFGSET, XIDMPRECORD, and what XADD notes (stream-idempotence.ts). */
+/**
+ * The per-stream table of idempotent IDs: XCFGSET, XIDMPRECORD, and the recording of IDs for XADD
+ * (stream-idempotence.ts).
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -24,8 +27,8 @@ const id = new StreamId();
 const present = new StreamId();
 
 /**
- * Returns for how many seconds ids count. `own` is the root of the stream's producers, or 0 if it has none: then the
- * server's setting holds.
+ * Returns how long idempotent IDs are retained, in seconds. `own` is the root of the stream's producer table, or 0 if
+ * it has none, in which case the server's default applies.
  */
 export function idmpDuration(streams: Streams, own: number): number {
   return own === 0 ? streams.limits.streamIdmpDuration : streams.producers.duration(own);
@@ -36,14 +39,14 @@ export function idmpMaxSize(streams: Streams, own: number): number {
   return own === 0 ? streams.limits.streamIdmpMaxSize : streams.producers.maxIds(own);
 }
 
-/** Returns the Unix time in ms from which on ids count. */
+/** Returns the earliest Unix time in ms that is still within the retention period of idempotent IDs. */
 export function idsCountSince(streams: Streams, own: number, nowMs: number): number {
   return nowMs - idmpDuration(streams, own) * MS_PER_S + 1;
 }
 
 /**
- * Notes that the producer has added the entry `entryId` under `producersId`, or sent it again. `root` is the stream at
- * key argument 1.
+ * Records that `producer` has added the entry `entryId` under the idempotent ID `idempotentId`, or only counts a
+ * duplicate if `isRepetition`. Journals XIDMPRECORD in both cases. `root` is the stream at key argument 1.
  */
 export function recordId(
   ctx: CommandContext,
@@ -76,7 +79,7 @@ export function recordId(
   effectId(effect, entryId);
 }
 
-/** Records the settings of the stream, because those of the server may differ in a replay. */
+/** Journals the stream's idempotency settings as XCFGSET, because the server's defaults may differ during a replay. */
 function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: number): void {
   const own = streams.producersOf(root);
   const effect = ctx.effect(1, 6);
@@ -89,8 +92,9 @@ function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: n
 }
 
 /**
- * Runs XIDMPRECORD key producer id entry-id. In a replay it also stands for repetitions, the entry may be gone, and an
- * id that no longer counts may come again.
+ * Runs XIDMPRECORD key producer-id idempotent-id entry-id. Records are validated less strictly than client calls: a
+ * record may stand for a duplicate XADD, its entry may have been deleted, and it may reuse an idempotent ID that had
+ * expired.
  */
 export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!idArgument(args, 4, id, reply)) return;
@@ -117,7 +121,10 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
   ctx.dirty++;
 }
 
-/** Parses a setting of XCFGSET. Returns NaN after an error reply. `before` is the value that was given before, or 0. */
+/**
+ * Parses the XCFGSET option at argument `at`, whose value must be between 1 and `max`. `before` is the value from an
+ * earlier occurrence of the option, or 0; a repeated option is an error. Returns NaN after an error reply.
+ */
 function limitArgument(args: Args, at: number, before: number, max: number, unit: string, reply: ReplyWriter): number {
   const name = args.text(at).toUpperCase();
   if (before !== 0) {
@@ -153,8 +160,8 @@ export function xcfgset(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /**
- * Sets the limits of the stream of the last look-up; 0 keeps a limit. If one changes, the stream forgets all ids.
- * Returns false if there is no memory.
+ * Sets the idempotency limits of the stream in `ctx.entry`; a value of 0 leaves that limit unchanged. Changing a limit
+ * discards all stored idempotent IDs. Returns false if memory is insufficient.
  */
 function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: number): boolean {
   const streams = streamsOf(ctx);

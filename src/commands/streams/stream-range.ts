@@ -84,7 +84,7 @@ export function xsetid(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const streams = streamsOf(ctx);
   const root = ctx.ks.structure(ctx.entry);
   streams.loadId(root, STREAM_MAX_DELETED_ID, present);
-  // Redis 7.0 accepts this, and its next XADD relies on it.
+  // Allow a last ID below the maximum deleted ID in a record: Redis 7.0 accepts that, and its next XADD depends on it.
   if (from.compare(present) < 0 && !ctx.isRecord)
     return reply.error('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   if (streams.length(root) > 0) {

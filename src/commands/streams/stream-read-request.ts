@@ -8,7 +8,10 @@ import { parseInt64, parseLong } from '../../resp/numbers.ts';
 
 const MAX_MS = 2n ** 63n - 1n;
 
-/** The keys are the first half of the arguments after STREAMS. `begin` differs between the commands. */
+/**
+ * The key spec of XREAD and XREADGROUP: the keys are the first half of the arguments after STREAMS. Each command adds
+ * its own `begin`.
+ */
 export const STREAM_KEYS: Omit<KeySpec, 'begin'> = {
   flags: ['RO', 'access'],
   keyword: 'STREAMS',
@@ -23,9 +26,9 @@ export class StreamReadRequest {
   count = 0;
   /** The timeout of BLOCK in ms (0 means no timeout), or -1 without BLOCK. */
   blockMs = -1;
-  /** The argument index of that timeout, or 0 without BLOCK. */
+  /** The argument index of the BLOCK timeout, or 0 without BLOCK. */
   blockAt = 0;
-  /** Idle time of pending entries that CLAIM asks for, in ms; -1 without CLAIM. */
+  /** The min-idle-time of CLAIM in ms, or -1 without CLAIM. */
   claimIdleMs = -1;
   noAck = false;
   /** The argument index of the group's name, or 0 without GROUP. The consumer's name follows it. */
@@ -75,7 +78,7 @@ export class StreamReadRequest {
     const timeout = parseInt64(args.buf, args.starts[at], args.ends[at]);
     if (timeout === null) return 'ERR timeout is not an integer or out of range';
     if (timeout < 0n) return 'ERR timeout is negative';
-    // Redis adds the current time to it.
+    // Redis rejects a timeout that overflows int64 when added to the current time, for which 2^41 ms stands here.
     if (timeout > MAX_MS - 2n ** 41n) return 'ERR timeout is out of range';
     this.blockMs = Number(timeout);
     this.blockAt = at;
@@ -111,7 +114,10 @@ function unbalanced(name: string): string {
 
 const request = new StreamReadRequest();
 
-/** Finds the key arguments as the handlers do: the first word STREAMS can be a group name. */
+/**
+ * Writes the argument indexes of the keys to `out` and returns their number, or INVALID_KEYS. Uses the full parser
+ * instead of searching for STREAMS, because a group may itself be named "STREAMS".
+ */
 export function findStreamKeys(args: Args, isGroup: boolean, out: Int32Array): number {
   if (request.parse(args, isGroup) !== null) return INVALID_KEYS;
   for (let i = 0; i < request.keys; i++) out[i] = request.firstKey + i;

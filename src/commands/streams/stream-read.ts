@@ -1,6 +1,6 @@
 /**
- * XREAD. A blocked client runs it again when one of its streams has grown, with the ids that `$` stood for in the first
- * run. `+` means the last entry, whenever the client is served.
+ * XREAD. For a blocked client, the command is re-executed when one of its streams gets a new entry. `$` is resolved to
+ * an ID in the first execution, whereas `+` means the last entry at the time when the client is served.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -18,7 +18,7 @@ import { StreamReadRequest } from './stream-read-request.ts';
 const request = new StreamReadRequest();
 /** The id after which to read, for each key. */
 const after: StreamId[] = [];
-/** A flag for each key: true if only the last entry is wanted. Then `after` is 0-0. */
+/** For each key, true if its ID argument is `+`, which requests only the last entry. `after` is then 0-0. */
 const lastOnly: boolean[] = [];
 const start = new StreamId();
 const greatest = new StreamId();
@@ -83,7 +83,7 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
   return false;
 }
 
-/** Writes the entries after the ids `after`. Returns false, and writes nothing, if there are none. */
+/** Replies with each stream's entries after its ID in `after`. Returns false, without a reply, if there are none. */
 function serveRead(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   const mark = reply.mark();
   let served = 0;
@@ -121,7 +121,7 @@ export function replyStreamName(reply: ReplyWriter, args: Args, key: number): vo
   reply.bulk(args.buf, args.starts[key], args.ends[key]);
 }
 
-/** Inserts the header for `streams` streams at `mark`. */
+/** Inserts the header of a reply with `streams` streams at `mark`: an array in RESP2, a map in RESP3. */
 export function finishStreams(reply: ReplyWriter, mark: number, streams: number): void {
   if (reply.resp === 2) reply.arrayBefore(mark, streams);
   else reply.mapBefore(mark, streams);

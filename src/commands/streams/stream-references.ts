@@ -1,6 +1,7 @@
 /**
- * KEEPREF, DELREF and ACKED: what becomes of entries that consumer groups still refer to when XADD, XTRIM, XDELEX and
- * XACKDEL delete them. A group refers to entries that are pending in it, and to those that it has not read yet.
+ * The options KEEPREF, DELREF and ACKED of XADD, XTRIM, XDELEX and XACKDEL, which control the deletion of entries that
+ * consumer groups still reference. A group references the entries that are pending in it and the entries that it has
+ * not read yet.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
@@ -11,12 +12,12 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectIds } from './stream-effects.ts';
 
 /**
- * With `keep` the entry is deleted, but stays pending. With `drop` it also stops being pending. With `protect` it is
- * deleted only if no group refers to it.
+ * `keep` (KEEPREF) deletes the entry but leaves it in the pending entries lists. `drop` (DELREF) also removes it from
+ * those lists. `protect` (ACKED) deletes it only if no group references it.
  */
 export const REFERENCES = { none: 0, keep: 1, drop: 2, protect: 3 } as const;
 
-/** Returns the choice that argument `at` names, or `none` if it is another word. */
+/** Returns the REFERENCES value for the option in argument `at`, or `none` if the argument is not such an option. */
 export function referencesArgument(args: Args, at: number): number {
   if (args.equalsIgnoreCase(at, 'keepref')) return REFERENCES.keep;
   if (args.equalsIgnoreCase(at, 'delref')) return REFERENCES.drop;
@@ -25,15 +26,15 @@ export function referencesArgument(args: Args, at: number): number {
 
 const KEPT_LISTS = 16;
 
-/** The groups of the stream of the running command. */
+/** Checks and removes the consumer groups' references to entries that the running command deletes. */
 export class GroupReferences implements TrimJudge {
   private streams!: Streams;
   private ctx!: CommandContext;
   private args!: Args;
   private groups: readonly number[] = [];
-  /** The ids that `drop` has acknowledged and `recordDropped` has not yet recorded, for each group. */
+  /** For each group, the IDs that `drop` has acknowledged and `recordDropped` has not yet journaled. */
   private readonly dropped: StreamIdList[] = [];
-  /** The last id that all groups have read. */
+  /** The smallest last delivered ID of all groups. Every group has read the entries up to this ID. */
   private readonly readByAll = new StreamId();
   private readonly other = new StreamId();
   private protects = false;
@@ -44,7 +45,7 @@ export class GroupReferences implements TrimJudge {
     this.args = args;
     this.streams = streams;
     this.protects = choice === REFERENCES.protect;
-    // Ids of an earlier command can be left, because they are not recorded where there is no journal.
+    // Clear IDs left over from an earlier command, which skips `recordDropped` if its key is not journaled.
     for (const ids of this.dropped) ids?.clear();
     const table = streams.groupsOf(root);
     this.groups = table === 0 || choice === REFERENCES.keep ? [] : streams.groups.allGroups(table);
@@ -84,11 +85,11 @@ export class GroupReferences implements TrimJudge {
       effectIds(ctx, args, streams, groups[i], dropped[i]);
       dropped[i].clear();
     }
-    // A stream may have thousands of groups.
+    // Release the lists if there are many, because a stream may have thousands of groups.
     if (dropped.length > KEPT_LISTS) dropped.length = 0;
   }
 
-  // ---- TrimJudge
+  // ---- TrimFilter
 
   takes(id: StreamId): boolean {
     if (this.protects) return !this.isReferenced(id);

@@ -23,9 +23,12 @@ const MAX_LIMIT_ENTRIES = 1_000_000;
 const groupReferences = reused(new GroupReferences());
 const selective = new SelectiveTrim();
 
-/** Parses the options, trims by them, and records the trim so that a replay has the same result. `parse` resets it. */
+/**
+ * Parses the options of XADD and XTRIM, trims the stream accordingly, and journals the trim deterministically.
+ * Reusable: `parse` resets it.
+ */
 export class StreamTrimming {
-  /** A TRIM number. */
+  /** The trimming strategy, one of TRIM. */
   private strategy: number = TRIM.none;
   approximate = false;
   private maxLength = 0;
@@ -51,7 +54,7 @@ export class StreamTrimming {
     this.idForm = ID_FORM.none;
     this.references = REFERENCES.none;
     this.idempotent.producerAt = 0;
-    // Most entries are added without an option.
+    // Fast path for the most common form of XADD: no options and an auto-generated ID.
     if (isAdd && isCharacterArgument(args, 2, '*')) return 2;
     let at = 2;
     for (; at < args.count; at++) {
@@ -82,11 +85,13 @@ export class StreamTrimming {
         return refuse(reply, ERR.SYNTAX);
       }
     }
-    // Redis 8 journals new entries of producers with their ids.
+    // IDMP requires an auto-generated ID, except in a record: Redis 8 journals a new idempotent entry with its explicit
+    // ID.
     if (this.idempotent.producerAt !== 0 && this.idForm !== ID_FORM.none && !ctx.isRecord)
       return refuse(reply, 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
     if (ctx.isRecord) {
-      // Redis records what it has trimmed exactly, with the LIMIT that did not matter.
+      // Ignore LIMIT in a record. Redis propagates the exact trim threshold, but leaves the now irrelevant LIMIT in the
+      // command.
       this.limit = 0;
       return at;
     }
@@ -120,14 +125,14 @@ export class StreamTrimming {
     return false;
   }
 
-  /** True if the trimming looks at each entry. */
+  /** True if the trim must examine each entry individually, which DELREF and ACKED require. */
   private get isSelective(): boolean {
     return this.strategy !== TRIM.none && this.references > REFERENCES.keep;
   }
 
   /**
-   * True if the command must be recorded in another form. Redis 7 does not know all options, and nodes can differ in a
-   * replay.
+   * True if the command must be rewritten for the journal, because Redis 7 does not support one of its options, or
+   * because approximate trimming depends on node boundaries, which can differ in a replay.
    */
   get needsEffect(): boolean {
     return this.approximate || this.references !== REFERENCES.none || this.idempotent.producerAt !== 0;
@@ -159,8 +164,9 @@ export class StreamTrimming {
   }
 
   /**
-   * Adds the exact limit to an effect: approximate trimming depends on the sizes of nodes, which can differ in a
-   * replay. A selective one is recorded as the id of the first entry that is left, and by `recordRest`.
+   * Appends an exact trim threshold to `effect`, because approximate trimming depends on node sizes, which can differ
+   * in a replay. A DELREF or ACKED trim is written as MINID of the first remaining entry; `recordRest` journals its
+   * other effects.
    */
   writeExact(effect: RecordWriter, streams: Streams, root: number): void {
     if (this.strategy === TRIM.none) return;
@@ -168,7 +174,7 @@ export class StreamTrimming {
     effect.argText(byLength ? 'MAXLEN' : 'MINID');
     effect.argText('=');
     if (byLength) {
-      // Greater numbers are not written exactly, and no stream is that long.
+      // Cap MAXLEN at 2^53 - 1: larger numbers cannot be written exactly, and no stream is that long.
       effect.argNumber(this.approximate ? streams.length(root) : Math.min(this.maxLength, Number.MAX_SAFE_INTEGER));
     } else if (!this.approximate && !this.isSelective) {
       effectId(effect, this.minId);
@@ -180,7 +186,10 @@ export class StreamTrimming {
     }
   }
 
-  /** Records what a selective trim has done besides. Call it after the effect of the command. */
+  /**
+   * Journals the remaining effects of a DELREF or ACKED trim: XDEL for deleted entries after the first remaining one,
+   * and XACK for removed references. Call it after journaling the command itself.
+   */
   recordRest(ctx: CommandContext, args: Args, streams: Streams): void {
     if (!this.isSelective) return;
     effectIds(ctx, args, streams, 0, selective.holes);

@@ -12,7 +12,10 @@ import { type ByteRange, commonLength, commonRuns } from '../../storage/types/st
 const NOT_STRINGS = 'ERR The specified keys must contain string values';
 const LEN_AND_IDX = 'ERR If you want both the length and indexes, please just use IDX.';
 const TOO_MUCH_WORK = 'ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len';
-/** Bytes of a cell in Redis's table. Skein's table is smaller; the same limit bounds the time. */
+/**
+ * The size of a cell in Redis's dynamic programming table. Skein's table is smaller, but applies Redis's size limit
+ * anyway to bound the running time.
+ */
 const CELL_BYTES = 4;
 const NO_BYTES = Buffer.alloc(0);
 

@@ -35,7 +35,7 @@ const command = commandFamily('string', 'string');
 const KEY = keyArgument();
 const VALUE = text('value');
 
-/** Describes a word followed by a time, such as `EX seconds`. */
+/** Describes a keyword followed by a time, such as `EX seconds`. */
 function timeOption(name: string, word: string, since?: string): CommandDocArgument {
   const type = name.startsWith('unix-time') ? 'unix-time' : 'integer';
   return since === undefined ? { name, type, token: word } : { name, type, token: word, since };
@@ -91,7 +91,7 @@ function pairSetter(
   });
 }
 
-/** Describes a command on a counter. */
+/** Builds the spec of INCR, DECR or one of their variants. */
 function counter(
   name: string,
   increment: CommandDocArgument | null,

@@ -14,14 +14,20 @@ const DIGEST_DIGITS = 16;
 const BY_DIGEST = OPTION.ifdeq | OPTION.ifdne;
 const FOR_EQUAL = OPTION.ifeq | OPTION.ifdeq;
 
-/** Returns true if argument `arg` has the length that the comparison needs, or false after an error reply. */
+/**
+ * Checks that argument `arg` is 16 characters long if `bits` selects IFDEQ or IFDNE. Returns false after an error
+ * reply.
+ */
 export function isComparable(args: Args, arg: number, bits: number, reply: ReplyWriter): boolean {
   if ((bits & BY_DIGEST) === 0 || args.length(arg) === DIGEST_DIGITS) return true;
   reply.error('ERR must be exactly 16 hexadecimal characters');
   return false;
 }
 
-/** Returns true if the string `h` meets the comparison in `bits` with argument `arg`. */
+/**
+ * Returns true if the string in entry `h` satisfies the IFEQ, IFNE, IFDEQ or IFDNE condition in `bits` against argument
+ * `arg`.
+ */
 export function comparisonHolds(ks: Keyspace, h: number, args: Args, arg: number, bits: number): boolean {
   const isEqual =
     (bits & BY_DIGEST) === 0 ? equalsArgument(ks, h, args, arg) : args.equalsIgnoreCase(arg, digestOf(ks, h));

@@ -1,4 +1,4 @@
-/** DELIFEQ, DELEX and MSETEX. The journal gets DEL and SET, because the conditions may not hold in a replay. */
+/** DELIFEQ, DELEX and MSETEX. They are journaled as DEL and SET, because their conditions may not hold in a replay. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';

@@ -1,6 +1,6 @@
 /**
- * Counters are strings of decimal digits. Sums below 2^53 are computed as numbers, the rest of int64 as bigints.
- * INCRBYFLOAT computes in long double, as Redis does.
+ * INCR, DECR and their variants. A counter is stored as a decimal string. Sums below 2^53 are computed with JavaScript
+ * numbers, and the rest of the int64 range with bigints. INCRBYFLOAT uses long double arithmetic, as Redis does.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -17,7 +17,7 @@ const INCRBY = STRING_EVENT.incrby;
 const DECREMENT_OVERFLOW = 'ERR decrement would overflow';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
 
-/** The new value before it is stored. A long double may have thousands of digits. */
+/** Scratch buffer for the decimal form of the new value. A long double can have thousands of digits. */
 const digits = Buffer.alloc(8192);
 
 /** Adds `by` (|by| < 2^53) to the counter at key argument 1. */

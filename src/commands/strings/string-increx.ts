@@ -1,6 +1,7 @@
 /**
- * INCREX: adds to a counter within bounds, and sets its expiry time. An increment that would leave the bounds is
- * refused, or cut short with SATURATE. The journal gets the result, because Redis 7 does not know the command.
+ * INCREX, which increments a counter within bounds and sets its expiry. An increment that would cross a bound is not
+ * applied or, with SATURATE, is clamped to the bound. The result is journaled as SET, because Redis 7 does not support
+ * the command.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -40,10 +41,10 @@ interface Arithmetic<N> {
   isLess(a: N, b: N): boolean;
   text(value: N): string;
   reply(value: N, reply: ReplyWriter): void;
-  /** What kind of number an argument, or the value, must be. */
+  /** The end of the error message "ERR <argument> is not …" for an argument that cannot be parsed. */
   readonly argumentKind: string;
   readonly valueError: string;
-  /** The end of the error text for a difference that does not fit. */
+  /** The end of the error message "ERR applied increment would …" for an increment that is out of range. */
   readonly overflow: string;
   readonly event: typeof STRING_EVENT.incrby;
 }
@@ -86,7 +87,10 @@ const LONG_DOUBLES: Arithmetic<LongDouble> = {
 
 // ---- options
 
-/** The index of the argument behind each option of the running call, or 0 if the option is not given. */
+/**
+ * For each option of the running command, the argument index of its value (of the keyword itself if it takes no value),
+ * or 0 if it is absent.
+ */
 const given = {
   byint: 0,
   byfloat: 0,
@@ -103,14 +107,14 @@ const given = {
 type Word = keyof typeof given;
 const WORDS = Object.keys(given) as Word[];
 const BARE: readonly Word[] = ['persist', 'saturate', 'enx'];
-/** At most one of each group may be given. */
+/** Groups of mutually exclusive options. */
 const GROUPS: readonly Word[][] = [
   ['byint', 'byfloat'],
   ['ex', 'px', 'exat', 'pxat', 'persist'],
   ['enx', 'persist'],
 ];
 
-/** Reads all options, and checks the increment on the way. Returns false after an error reply. */
+/** Parses all options into `given` and validates the increment. Returns false after an error reply. */
 function readOptions(args: Args, reply: ReplyWriter): boolean {
   for (const word of WORDS) given[word] = 0;
   for (let i = 2; i < args.count; i++) {
@@ -133,7 +137,10 @@ function isExcluded(word: Word): boolean {
   return given[word] !== 0 || GROUPS.some((group) => group.includes(word) && group.some((other) => given[other] !== 0));
 }
 
-/** Returns the new expiry time, or NaN after an error reply. */
+/**
+ * Returns the new expiry time in Unix ms, NO_EXPIRY for PERSIST, KEEP_EXPIRY if no expiry option is given, or NaN after
+ * an error reply.
+ */
 function newExpiry(ctx: CommandContext, args: Args, reply: ReplyWriter): number {
   if (given.persist !== 0) return NO_EXPIRY;
   const at = given.ex || given.px || given.exat || given.pxat;

@@ -8,11 +8,11 @@ import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { replyValue, store } from './string-value.ts';
 
-/** The memory that is reserved for every write command suffices for this many pairs. */
+/** The default memory reservation of every write command covers up to this many pairs. */
 const FEW_PAIRS = 4096;
 /** Memory that a new entry takes besides its key and value. */
 const ENTRY_BYTES = 96;
-/** The extra memory for tables and heaps, which grow by pages. */
+/** Extra memory to reserve for the hash tables and expiry heaps, which grow a page at a time. */
 const TABLE_SLACK_BYTES = 1 << 20;
 
 export function mget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -28,7 +28,7 @@ export function mget(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   }
 }
 
-/** Returns true if every key has a value, or false after an error reply. */
+/** Checks that the arguments form complete key-value pairs. Returns false after an error reply. */
 function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boolean {
   if ((args.count & 1) === 1) return true;
   reply.error(`ERR wrong number of arguments for '${commandName}' command`);
@@ -65,11 +65,11 @@ function setPairs(ctx: CommandContext, args: Args): void {
     store(ctx, args, i, i + 1, NO_EXPIRY, h);
     ctx.signalModified(i, STRING_EVENT.set);
   }
-  // In one shard the journal gets the command itself.
+  // Across shards, journal one MSET per shard. Within a single shard, the command itself is journaled.
   if (ctx.heldCount > 1) for (let i = 0; i < ctx.heldCount; i++) effectOfShard(ctx, args, ctx.held[i]);
 }
 
-/** Journals an MSET of the shard's own pairs. */
+/** Journals an MSET that contains only the pairs whose keys are in `shard`. */
 function effectOfShard(ctx: CommandContext, args: Args, shard: number): void {
   const { shardOfArg } = ctx;
   let pairs = 0;

@@ -32,19 +32,22 @@ const LIFETIMES = EXPIRIES | OPTION.keepttl | OPTION.persist;
 interface OptionRule {
   readonly word: string;
   readonly bit: number;
-  /** Options that must not come before it. */
+  /** The OPTION bits that conflict with this option if they were given earlier. */
   readonly excludes: number;
   /** True if the option takes an argument. */
   readonly valued: boolean;
 }
 
-/** Describes an option that may be repeated; the last one counts. */
+/**
+ * Defines an option that conflicts with the other options in `group`. It may be repeated, and the last occurrence
+ * applies.
+ */
 function rule(word: keyof typeof OPTION, group: number, valued: boolean): OptionRule {
   const bit = OPTION[word];
   return { word, bit, excludes: group & ~bit, valued };
 }
 
-/** Describes an option that compares. It may not be repeated. */
+/** Defines IFEQ, IFNE, IFDEQ or IFDNE. These conflict with every condition, including a repetition of themselves. */
 function comparison(word: 'ifeq' | 'ifne' | 'ifdeq' | 'ifdne'): OptionRule {
   return { word, bit: OPTION[word], excludes: CONDITIONS, valued: true };
 }
@@ -72,7 +75,7 @@ export const SET_RULES: readonly OptionRule[] = [
 /** Options of GETEX. */
 export const GETEX_RULES: readonly OptionRule[] = [...LIFETIME_RULES, rule('persist', LIFETIMES, false)];
 
-/** The options of a command; `read` fills the object again. */
+/** The parsed options of SET, GETEX, MSETEX or DELEX. Reusable: each `read` overwrites them. */
 export class StringOptions {
   /** OPTION bits. */
   bits = 0;
@@ -82,9 +85,9 @@ export class StringOptions {
   comparandArg = 0;
 
   /**
-   * Reads the arguments from `first` on. Returns false on a syntax error. A record (`isRecord`) may combine options
-   * that exclude each other, because Redis and Valkey accept some such orders. Then the last lifetime counts, and the
-   * conditions are dropped: they have held on the master.
+   * Parses the arguments starting at `first`. Returns false on a syntax error. A record (`isRecord`) may contain
+   * conflicting options, because Redis and Valkey accept them in some orders. In that case the last expiry option
+   * applies, and conflicting conditions are dropped, because they already held on the master.
    */
   read(args: Args, first: number, rules: readonly OptionRule[], isRecord = false): boolean {
     let dropped = 0;
@@ -127,9 +130,9 @@ export class StringOptions {
 }
 
 /**
- * Returns `baseMs` plus argument `index` in units of `unitMs`, or NaN after an error reply. The argument must be
- * positive. An expiry time that does not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later expiry
- * times become the last one that fits, in the year 287396.
+ * Parses an expiry argument, which must be positive. Returns `baseMs` + argument `index` * `unitMs`, or NaN after an
+ * error reply. A result that overflows int64 is an error, as in Redis. Skein stores expiry times in 53 bits, so a time
+ * after the year 287396 is clamped to the maximum.
  */
 export function expiryArgument(
   args: Args,

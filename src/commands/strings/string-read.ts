@@ -12,7 +12,7 @@ import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';
 
 const options = new StringOptions();
-// V8 compiles a module's own constants as immediate values.
+// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 
 export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
@@ -41,7 +41,7 @@ export function getrange(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  // Negative offsets in the wrong order are an empty range, even if both are before the start.
+  // Two negative offsets with start > end are an empty range, even if both would be clamped to 0.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.bulkText('');
   ks.value(h);
   const length = ks.vEnd - ks.vStart;

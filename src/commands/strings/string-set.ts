@@ -1,4 +1,4 @@
-/** SET and its older forms. */
+/** SET, SETNX, SETEX, PSETEX and GETSET. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
@@ -23,7 +23,10 @@ export function set(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
-/** Returns true if this SET replaces an existing string in any case. */
+/**
+ * Returns true if this SET is certain to overwrite an existing string: its options are valid and include neither NX nor
+ * a comparison.
+ */
 export function setReplaces(args: Args): boolean {
   return options.read(args, 3, SET_RULES, false) && (options.bits & (OPTION.nx | COMPARISONS)) === 0;
 }
@@ -58,9 +61,9 @@ function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolea
 }
 
 /**
- * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0 if absent), and journals a SET
- * with the absolute expiry time. Removes the key if the expiry time has passed (rule "expired keys stay gone").
- * `isExpireFirst` is the order of the two events: Redis raises `expire` before `set` in MSETEX, and behind it
+ * Sets key argument `keyArg`, whose entry is `h` (0 if absent), to argument `valueArg`, and journals a SET with the
+ * absolute expiry time. Deletes the key instead if the expiry time has passed (rule "expired keys stay gone").
+ * `isExpireFirst` selects the order of the keyspace events: Redis emits `expire` before `set` for MSETEX, and after it
  * otherwise.
  */
 export function setWithExpiry(
@@ -118,7 +121,7 @@ export function getset(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   replyValue(ctx, h, reply);
   store(ctx, args, 1, 2, NO_EXPIRY, h);
   ctx.signalModified(1, SET);
-  // A replay need not read the old value.
+  // Journal a plain SET, because a replay does not need the old value.
   const effect = ctx.effect(1, 3);
   effect.argText('SET');
   effect.arg(args.buf, args.starts[1], args.ends[1]);

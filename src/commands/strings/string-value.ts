@@ -1,7 +1,4 @@
-/**
- * Replies with, stores and resizes string values; shared by all commands on them, also those of bitmaps and
- * HyperLogLogs.
- */
+/** Helpers that reply with, store and resize string values. Shared by the string, bitmap and HyperLogLog commands. */
 
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -13,11 +10,11 @@ import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/ke
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-// V8 compiles a module's own constants as immediate values.
+// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
-/** The memory that is reserved for every write command suffices for values of this size. */
+/** The default memory reservation of every write command covers values up to this size. */
 const SMALL_GROWTH_BYTES = 64 * 1024;
-/** The extra memory for the entry, the spare capacity of a growing value and the growth of tables. */
+/** Extra memory to reserve for the entry, the spare capacity of a growing value, and hash table growth. */
 const GROWTH_SLACK_BYTES = 3 * 1024 * 1024;
 
 /** Returns true if `h` is absent (0) or a string, or false after a WRONGTYPE reply. */
@@ -35,7 +32,7 @@ export function equalsArgument(ks: Keyspace, h: number, args: Args, arg: number)
   return equalBytes(ks.vBuf, ks.vStart, args.buf, args.starts[arg], length);
 }
 
-/** Replies with the string `h` of the last look-up, or null if it is absent (0). */
+/** Replies with the string in entry `h` of `ctx.ks`, or with null if `h` is 0. */
 export function replyValue(ctx: CommandContext, h: number, reply: ReplyWriter): void {
   if (h === 0) return reply.null();
   const ks = ctx.ks;
@@ -53,7 +50,10 @@ export function replyBytes(ctx: CommandContext, h: number, start: number, end: n
   else reply.bulkView(ks.vView, ks.vBuf, start, end);
 }
 
-/** Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `old` (0 if absent). */
+/**
+ * Sets key argument `keyArg`, whose entry is `old` (0 if absent), to argument `valueArg`. The caller signals the
+ * change.
+ */
 export function store(
   ctx: CommandContext,
   args: Args,
@@ -99,7 +99,10 @@ export function removeKey(ctx: CommandContext, keyArg: number, h: number): void 
   ctx.signalModified(keyArg, GENERIC_EVENT.del);
 }
 
-/** Makes bytes from private memory the value of key argument `keyArg`. */
+/**
+ * Sets key argument `keyArg`, whose entry is `old` (0 if absent), to bytes[0, length), which must be in private memory.
+ * `raw` marks the value as having Redis's `raw` encoding.
+ */
 export function storeBytes(
   ctx: CommandContext,
   keyArg: number,
@@ -115,8 +118,8 @@ export function storeBytes(
 }
 
 /**
- * Records what `storeBytes` has stored; `expiry` is unix ms or NO_EXPIRY. `ctx.effectValue` writes the same record, but
- * V8 copies from shared to shared memory much more slowly than from private memory.
+ * Journals a SET for the value that `storeBytes` has stored; `expiry` is in Unix ms, or NO_EXPIRY. `ctx.effectValue`
+ * would write the same record, but V8 copies from shared to shared memory much more slowly than from private memory.
  */
 export function effectBytes(ctx: CommandContext, keyArg: number, bytes: Buffer, length: number, expiry: number): void {
   const { buf, starts, ends } = ctx.args;
@@ -129,7 +132,7 @@ export function effectBytes(ctx: CommandContext, keyArg: number, bytes: Buffer, 
   effect.argNumber(expiry);
 }
 
-/** Returns true if a string may have this many bytes, or false after an error reply. */
+/** Checks that `valueBytes` does not exceed the maximum string length. Returns false after an error reply. */
 export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= ctx.maxBulkBytes) return true;
   reply.error(ERR.STRING_TOO_LONG);
@@ -137,8 +140,8 @@ export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: Re
 }
 
 /**
- * Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an
- * OOM reply, and throws if it can never fit.
+ * Reserves memory in `ctx.ks` for a value that grows to `valueBytes`. Returns false after an OOM reply, and throws if a
+ * value of that size can never fit.
  */
 export function reserveFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= SMALL_GROWTH_BYTES) return true;
