@@ -1,21 +1,22 @@
 /**
- * What the parser makes of a chunk. Names are resolved: a `local` refers to its Variable, everything else is global.
+ * The abstract syntax tree of a chunk. Names are already resolved: a `local` node refers to its Variable, and every
+ * other name is a global.
  *
- * `line` is the line that Lua names in an error of this expression: for a call that of its opening bracket (or of the
- * string or table that stands for it), otherwise that of the last token that was read when Lua generates the
- * instruction.
+ * `line` is the line that Lua reports for an error in the expression. For a call, it is the line of the opening
+ * parenthesis (or of the string or table argument that replaces the parentheses). Otherwise it is the line of the last
+ * token that Lua has read when it emits the instruction.
  *
- * Chains can be as deep as the source is long: a+a+a… in `left`, a.b.c… in `object`, f()()()… in `callee`. Lua accepts
- * 100,000 of them. All else nests at most 200 levels deep.
+ * The depth of a chain is limited only by the length of the source: a+a+a… nests in `left`, a.b.c… in `object`, and
+ * f()()()… in `callee`. Lua accepts chains of 100,000 elements. All other constructs nest at most 200 levels deep.
  */
 
 export interface Variable {
   readonly name: string;
   /** A number that is unique in the chunk. */
   readonly id: number;
-  /** True if something assigns to it after its declaration. */
+  /** True if the variable is assigned after its declaration. */
   isAssigned: boolean;
-  /** True if an inner function uses it. */
+  /** True if an inner function uses the variable as an upvalue. */
   isCaptured: boolean;
 }
 
@@ -29,7 +30,7 @@ export type Expression =
   | { type: 'string'; value: string }
   | { type: 'vararg' }
   | { type: 'local'; variable: Variable }
-  /** `isMain` is true outside of all inner functions. */
+  /** `isMain` is true if the global is accessed in the main function, outside all inner functions. */
   | { type: 'global'; name: string; isMain: boolean; line: number }
   /** Stands for object[key], and also for object.key. */
   | { type: 'index'; object: Expression; key: Expression; line: number }
@@ -41,32 +42,32 @@ export type Expression =
   | { type: 'binary'; operator: BinaryOperator; left: Expression; right: Expression; line: number }
   | { type: 'unary'; operator: '-' | '#' | 'not'; operand: Expression; line: number }
   /**
-   * The items are in source order, and a null key stands for the next position. An item's `line` is for the error that
-   * its key is nil or NaN.
+   * A table constructor. The items are in source order, and a null key marks a positional item. An item's `line` is
+   * reported if its key is nil or NaN.
    */
   | { type: 'table'; items: { key: Expression | null; value: Expression; line: number }[]; line: number }
-  /** A call or ... in brackets, which has exactly one value. Other brackets leave no trace. */
+  /** A call or `...` in parentheses, which truncate it to exactly one value. Other parentheses produce no node. */
   | { type: 'single'; expression: Expression };
 
 export type Call = Extract<Expression, { type: 'call' | 'method' }>;
 
-/** What stands on the left side of an assignment. */
+/** The left side of an assignment. */
 export type Target = Extract<Expression, { type: 'local' | 'global' | 'index' }>;
 
 export type Statement =
-  /** Values are evaluated before the variables exist. */
+  /** The values are evaluated before the variables come into scope. */
   | { type: 'local'; variables: Variable[]; values: Expression[]; line: number }
-  /** The function sees its own variable. */
+  /** The variable is in scope inside the function body, so the function can call itself. */
   | { type: 'localFunction'; variable: Variable; body: FunctionBody; line: number }
   | { type: 'assign'; targets: Target[]; values: Expression[]; line: number }
-  /** A call or method as a statement. */
+  /** A function or method call used as a statement. */
   | { type: 'call'; call: Call; line: number }
   | { type: 'do'; body: Statement[]; line: number }
   | { type: 'while'; condition: Expression; body: Statement[]; line: number }
-  /** The condition sees the variables of the body. */
+  /** The local variables of the body are in scope in the condition. */
   | { type: 'repeat'; body: Statement[]; condition: Expression; line: number }
   | { type: 'if'; clauses: { condition: Expression; body: Statement[] }[]; otherwise: Statement[] | null; line: number }
-  /** `line` is that of `do`, for errors of the range. */
+  /** Numeric `for`. `line` is the line of `do`, which is reported if the start, end or step is not a number. */
   | {
       type: 'for';
       variable: Variable;
@@ -76,7 +77,7 @@ export type Statement =
       body: Statement[];
       line: number;
     }
-  /** `line` is that of the first value, for errors of the call. */
+  /** Generic `for`. `line` is the line of the first value, which is reported for errors in the call of the iterator. */
   | { type: 'forIn'; variables: Variable[]; values: Expression[]; body: Statement[]; line: number }
   | { type: 'return'; values: Expression[]; line: number }
   | { type: 'break'; line: number };
@@ -84,7 +85,9 @@ export type Statement =
 export interface FunctionBody {
   parameters: Variable[];
   isVararg: boolean;
-  /** Lua 5.0's table `arg`, which a function with ... has if it does not use ... itself. */
+  /**
+   * The Lua 5.0 compatibility table `arg`. It exists only in a vararg function that uses `arg` and does not use `...`.
+   */
   argTable: Variable | null;
   body: Statement[];
   line: number;
@@ -92,6 +95,6 @@ export interface FunctionBody {
 
 export interface Chunk {
   main: FunctionBody;
-  /** Names of all globals that it uses. */
+  /** The names of all globals that the chunk uses. */
   globals: ReadonlySet<string>;
 }

@@ -1,7 +1,6 @@
 /**
- * Names of the library whose meaning is known when a chunk is compiled: `string.format`, also through
- * `local format = string.format`. The tables of the library are read-only, so compiled code refers to the function
- * itself.
+ * Resolves references to library values at compile time, such as `string.format`, including aliases like `local format
+ * = string.format`. The library tables are read-only, so compiled code can refer to the function directly.
  */
 
 import type { LuaFunction, LuaValue } from '../runtime/lua-values.ts';
@@ -12,13 +11,15 @@ import type { StaticType } from './variable-types.ts';
 
 export interface Library {
   globals: LuaTable;
-  /** What the code outside of all functions sees instead. */
+  /** The globals of the main function (the code outside all functions), if they differ from `globals`. */
   mainGlobals?: LuaTable;
-  /** Globals that have another value in each run. */
+  /** Globals whose value changes from run to run, and which therefore cannot be resolved at compile time. */
   changing: ReadonlySet<string>;
-  /** Functions that always return exactly one value, by path ('string.format'), with its type. */
+  /**
+   * Maps the path ('string.format') of each function that always returns exactly one value to the type of that value.
+   */
   results: ReadonlyMap<string, StaticType>;
-  /** Maps a function to the one that is called instead where its results are not used. */
+  /** Maps a function to a variant that is called instead when the results are discarded. */
   withoutResults?: ReadonlyMap<LuaFunction, LuaFunction>;
 }
 
@@ -46,21 +47,21 @@ const RESULTS: Record<string, readonly string[]> = {
 };
 const UNKNOWN = ['tostring', 'tonumber', 'rawget', 'getmetatable', 'cjson.decode'];
 
-/** The `results` of the libraries of Lua and of those that Redis adds. */
+/** `Library.results` for Lua's standard libraries and for the libraries that Redis adds. */
 export const STANDARD_RESULTS: ReadonlyMap<string, StaticType> = new Map([
   ...Object.entries(RESULTS).flatMap(([type, paths]) => paths.map((path) => [path, type as StaticType] as const)),
   ...UNKNOWN.map((path) => [path, null] as const),
 ]);
 
-/** Answers for the expressions of one chunk, and remembers its answers. */
+/** Resolves the expressions of one chunk to library values, and caches the results. */
 export class Bindings {
   private readonly library: Library;
   /** Returns the only value that a local variable ever has, or null. */
   private readonly constantValue: (variable: Variable) => Expression | null;
-  /** Functions of the chunk that always return exactly one value, as far as is known. */
+  /** Functions of the chunk that are known, or provisionally assumed, to always return exactly one value. */
   private readonly single = new Set<FunctionBody>();
   private readonly notSingle = new Set<FunctionBody>();
-  /** What `resolve` has found for a.b.c…, which may be very long. */
+  /** Caches the results of `resolve` for index chains (a.b.c…), which can be very long. */
   private readonly members = new Map<Expression, Binding | null>();
 
   constructor(library: Library, constantValue: (variable: Variable) => Expression | null) {
@@ -68,7 +69,7 @@ export class Bindings {
     this.constantValue = constantValue;
   }
 
-  /** Returns the library value that an expression names, or null if its value is not known before the run. */
+  /** Returns the library value that an expression refers to, or null if the value is not known at compile time. */
   resolve(e: Expression): Binding | null {
     const { globals, mainGlobals, changing } = this.library;
     countNode();
@@ -97,7 +98,8 @@ export class Bindings {
   }
 
   /**
-   * Returns the function that a statement calls, or null if it is not known. A variant without results is preferred.
+   * Returns the library function that a call statement invokes, or null if it is not known at compile time. Returns the
+   * function's `withoutResults` variant if there is one.
    */
   calledByStatement(callee: Expression): LuaFunction | null {
     const known = this.resolve(callee)?.value;
@@ -120,12 +122,12 @@ export class Bindings {
   private returnsOne(body: FunctionBody): boolean {
     if (this.single.has(body)) return true;
     if (this.notSingle.has(body)) return false;
-    // Assume it for now, so that a recursive call does not contradict it.
+    // Provisionally assume a single result, so that a recursive call does not disprove it.
     this.single.add(body);
     const isSingle = body.body.at(-1)?.type === 'return' && body.body.every((one) => this.leavesOne(one));
     if (isSingle) return true;
     this.notSingle.add(body);
-    // Others may be in the set only because this one was.
+    // Other functions may have been added under the assumption that just failed, so clear the set.
     this.single.clear();
     return false;
   }

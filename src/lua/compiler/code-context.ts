@@ -1,9 +1,10 @@
 /**
- * What the code generator knows while it writes a function: names of variables, temporaries, lines.
+ * The state of the code generator: variable names, temporaries and line numbers.
  *
- * The JavaScript has each call on the line that it has in the Lua source, so that the stack of an error tells Lua's
- * lines. The generator writes `atLine(n)` in front of a call; `withLines` turns these marks into line breaks at the
- * end. A mark may stand wherever JavaScript allows a line break, so never directly after `return` or `yield`.
+ * The generated JavaScript has each call on the same line as the Lua source, so a JavaScript stack trace contains Lua
+ * line numbers. The generator emits the marker `atLine(n)` before a call, and `withLines` finally converts the markers
+ * into line breaks. A marker is allowed only where JavaScript allows a line break, so never directly after `return` or
+ * `yield`.
  */
 import { allocate, spend } from '../runtime/limits.ts';
 import type { Call, Expression, FunctionBody, Variable } from './ast.ts';
@@ -12,28 +13,34 @@ import { chunkTooLarge, countNode, MAX_CODE_LENGTH } from './chunk-limits.ts';
 import type { VariableTypes } from './variable-types.ts';
 
 const MARK = '\u0001';
-/** Longer strings of the source are passed to the code as values. */
+/** Longer string literals are not embedded in the generated code. They are passed to it in the array `S`. */
 const MAX_LITERAL_LENGTH = 1000;
-/** The code has only the start of a variable's name, because it can repeat a name that the source has once. */
+/**
+ * Variable names are truncated to this length, because the generated code can repeat a name that occurs only once in
+ * the source.
+ */
 const MAX_NAME_LENGTH = 16;
 /** V8 copies or searches this many characters in the time of one step. */
 const CHARACTERS_PER_STEP = 64;
 
-/** Returns the mark that puts the code behind it on this line of the Lua source. */
+/** Returns a marker that places the code after it on the given line of the Lua source. */
 export function atLine(line: number): string {
   return `${MARK}${line}${MARK}`;
 }
 
-/** What stands for the line of an operator that is written before its operands. */
+/**
+ * Carries the source line of an operator that compiles to a function call, which precedes its operands in the generated
+ * code.
+ */
 export interface OperatorLine {
   readonly mark: string;
-  /** A prefix for the text with the operands' names. */
+  /** The prefix ("17:" or '') for the string that names the operands in error messages. */
   readonly names: string;
 }
 
 /**
- * Returns how to mark an operator's line. If the operands begin on an earlier line, a mark would move them down, so the
- * line goes into the names.
+ * Returns the line marker for an operator. If the operands begin on an earlier line, a marker would move them down to
+ * the operator's line, so the line number is instead prefixed to the operand names.
  */
 export function operatorLine(line: number, ...operands: readonly string[]): OperatorLine {
   return lineAfter(firstLine(operands) ?? line, line);
@@ -43,18 +50,18 @@ function lineAfter(first: number, line: number): OperatorLine {
   return first < line ? { mark: '', names: `${line}:` } : { mark: atLine(line), names: '' };
 }
 
-/** Returns the line of the first mark. */
+/** Returns the line of the first marker in the operands' code, or undefined if there is no marker. */
 function firstLine(operands: readonly string[]): number | undefined {
   const code = operands.find((operand) => operand.includes(MARK));
   return code === undefined ? undefined : Number.parseInt(code.slice(code.indexOf(MARK) + 1), 10);
 }
 
-/** Returns code without the mark that it begins with. */
+/** Returns `code` without its leading line marker, if it has one. */
 export function withoutLine(code: string): string {
   return code.startsWith(MARK) ? code.slice(code.indexOf(MARK, 1) + 1) : code;
 }
 
-/** Replaces the marks by line breaks. A line that has already passed is not marked again. */
+/** Replaces the line markers with line breaks. A marker for a line that has already been reached is dropped. */
 export function withLines(code: string, chunk: string): string {
   let line = 1;
   return code
@@ -70,18 +77,18 @@ export function withLines(code: string, chunk: string): string {
     .join('');
 }
 
-/** The function that is being written. */
+/** The state of the function whose code is being generated. */
 export interface FunctionCode {
   readonly body: FunctionBody;
-  /** True if it has a tail call of itself, which becomes a jump to its start. */
+  /** True if the function has a self tail call, which is compiled as a jump to its start. */
   isLoop: boolean;
-  /** True if it calls functions that might call it again. */
+  /** True if the function may be re-entered through one of its calls, so it must track the call depth. */
   mayRecurse: boolean;
   readonly owned: Set<Variable>;
-  /** The number of temporaries in use, and the max at one time. */
+  /** The number of temporaries currently in use, and the peak number. */
   temporaries: number;
   maxTemporaries: number;
-  /** The number of expressions around the one that is being written, and the max at one time. */
+  /** The nesting depth of the expression being generated, and the peak depth. */
   nesting: number;
   maxNesting: number;
 }
@@ -95,7 +102,7 @@ export interface CodeContextDeps {
   hasCoroutines: boolean;
 }
 
-/** The state of the generator for one chunk. `current` is the function that is being written. */
+/** The code generator's state for one chunk. `current` is the function whose code is being generated. */
 export class CodeContext {
   readonly name: string;
   readonly types: VariableTypes;
@@ -105,12 +112,12 @@ export class CodeContext {
   readonly constants: unknown[] = [];
   /** Long strings, which the code refers to by S[0], S[1] … */
   readonly texts: string[] = [];
-  /** The length of all code that has been written. */
+  /** The total length of the code generated so far. */
   codeLength = 0;
   private readonly constantNames = new Map<unknown, string>();
   /**
-   * Where the code of an operator or call begins. A search in the code of each part of a.b.c… would take minutes if
-   * that is long.
+   * Caches the line on which the code of each operator or call begins. Searching the code of every link of a long chain
+   * (a.b.c…) for its first marker would take minutes.
    */
   private readonly firstLines = new Map<Expression, number>();
   current!: FunctionCode;
@@ -130,20 +137,21 @@ export class CodeContext {
     return name;
   }
 
-  /** Returns the code for a string of the source. */
+  /** Returns the code for a Lua string literal: a JavaScript literal, or a reference into `S` if the string is long. */
   text(value: string): string {
     return value.length > MAX_LITERAL_LENGTH ? `S[${this.texts.push(value) - 1}]` : literal(value);
   }
 
   /**
-   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore` is
-   * `codeLength` when the node began. Throws LuaSyntaxError if the chunk becomes too long.
+   * Adds the finished code of a node, which includes the code of its children, to `codeLength`, charges steps and
+   * memory for it, and returns it. `lengthBefore` is the value of `codeLength` before the node was generated. Throws
+   * LuaSyntaxError if the chunk becomes too long.
    */
   count(lengthBefore: number, code: string): string {
     this.codeLength = lengthBefore + code.length;
     if (this.codeLength > MAX_CODE_LENGTH) chunkTooLarge(this.name);
     countNode();
-    // The parent may copy it.
+    // Charge for the length, because the parent node may copy the code.
     spend((code.length / CHARACTERS_PER_STEP) >>> 0);
     allocate(code.length);
     return code;
@@ -167,23 +175,26 @@ export class CodeContext {
     this.current.temporaries -= count;
   }
 
-  /** Works like `operatorLine` for `e`, whose first operand can be a chain of thousands. */
+  /**
+   * Like `operatorLine`, but caches the first line of `e`, because the operand `first` can be a chain with thousands of
+   * links.
+   */
   chainLine(e: Expression & { line: number }, first: Expression, ...operands: readonly string[]): OperatorLine {
     const begin = this.firstLines.get(first) ?? firstLine(operands) ?? e.line;
     this.firstLines.set(e, Math.min(begin, e.line));
     return lineAfter(begin, e.line);
   }
 
-  /** Notes a call, for `chainLine`. */
+  /** Records the line on which a call expression begins, for `chainLine`. */
   recordCall(e: Call): void {
     const first = e.type === 'call' ? e.callee : e.object;
     this.firstLines.set(e, this.firstLines.get(first) ?? e.line);
   }
 
-  /** Returns how errors name an expression: "local 'x'", or '' for those without a name. */
+  /** Returns the description of an expression for error messages, such as "local 'x'", or '' if it has no name. */
   describe(e: Expression): string {
     if (e.type === 'local') return `${this.current.owned.has(e.variable) ? 'local' : 'upvalue'} '${e.variable.name}'`;
-    // Lua follows the first jump, which leads to the second operand in `nil or x` and `y and z or x`.
+    // To name a value, Lua follows the first jump in the bytecode, which leads to `x` in `nil or x` and `y and z or x`.
     if (e.type === 'logical' && e.operator === 'or') return leadsToRight(e.left) ? this.describe(e.right) : '';
     if (e.type === 'global') return `global '${e.name}'`;
     return e.type === 'index'
@@ -199,7 +210,7 @@ export class CodeContext {
 function leadsToRight(left: Expression): boolean {
   if (isNever(left)) return true;
   if (left.type !== 'logical' || left.operator !== 'and') return false;
-  // `true and x` is x for Lua, too.
+  // Lua's compiler also reduces `true and x` to `x`.
   return isAlways(left.left) ? leadsToRight(left.right) : true;
 }
 
@@ -216,14 +227,14 @@ function isNever(e: Expression): boolean {
   return e.type === 'nil' || (e.type === 'boolean' && !e.value);
 }
 
-/** Returns the JavaScript name of a variable. Its id makes it unique, even if the Lua name had to be cut. */
+/** Returns the JavaScript name of a variable. The id suffix keeps the name unique even if the Lua name is truncated. */
 export function nameOf({ name, id }: Variable): string {
   return `${name.slice(0, MAX_NAME_LENGTH)}$${id}`;
 }
 
 /** Returns a JavaScript string literal. Characters from 0x80 on need no escape. */
 export function literal(text: string): string {
-  // An escape has up to six characters.
+  // Escaping expands a character to at most six characters.
   allocate(text.length * 6);
   return JSON.stringify(text);
 }

@@ -17,24 +17,26 @@ export function lessOrEqualSwapped(a: LuaValue, b: LuaValue): boolean {
   return lessOrEqual(b, a);
 }
 
-/** Converts a value of a numeric `for`, or throws LuaError. `what` is 'initial', 'limit' or 'step'. */
+/**
+ * Converts a control value of a numeric `for` to a number, or throws LuaError. `what` is 'initial', 'limit' or 'step'.
+ */
 export function loopNumber(value: LuaValue, what: string): number {
   const found = numberOf(value);
   if (found === undefined) throw new LuaError(`'for' ${what}${what === 'initial' ? ' value' : ''} must be a number`, 1);
   return found;
 }
 
-/** Calls what `for … in` got as its function. */
+/** Calls the iterator function of a generic `for` loop. */
 export function callFromLoop(f: LuaValue, state: LuaValue, control: LuaValue): LuaResults {
   return callMetamethod(callable(f), state, control);
 }
 
-/** Returns the table `arg` of functions with `...`. */
+/** Creates the Lua 5.0 compatibility table `arg` of a vararg function. */
 export function argTable(values: readonly LuaValue[]): LuaTable {
   return new LuaTable([...values]).with('n', values.length);
 }
 
-/** Stands for the next position instead of a key, in `mixedTable`. */
+/** A placeholder key that marks a positional item for `mixedTable`. */
 export const POSITION = Symbol('position');
 
 /** Builds a table from `pairs`, which is [key, value, key, value …], and then stores `more` at the next positions. */
@@ -47,17 +49,20 @@ export function mixedTable(pairs: readonly (LuaValue | typeof POSITION)[], more:
     if (key === POSITION) positions.push(value);
     else table.set(key as LuaValue, value);
   }
-  // Positions are stored last, so they overwrite fields with the same number.
+  // Store the positional items last, so that they overwrite explicit keys with the same index.
   for (const [i, value] of [...positions, ...more].entries()) table.set(i + 1, value);
   return table;
 }
 
-/** Stands for `pairs` in the head of a loop. Throws the error of `pairs` unless the first argument is a table. */
+/**
+ * Replaces a call of `pairs` in a `for` loop header. Throws the same error as `pairs` unless the first argument is a
+ * table.
+ */
 export function pairsCursor(...args: readonly LuaValue[]): TableCursor {
   return new TableCursor(checkTable(args[0], 1, 'pairs', args.length), undefined);
 }
 
-/** Visits the values from 1 to the first nil. */
+/** Iterates over a table from index 1 up to the first nil, as `ipairs` does. */
 export class SequenceCursor {
   key = 0;
   value: LuaValue = undefined;
@@ -73,13 +78,17 @@ export class SequenceCursor {
   }
 }
 
-/** Stands for `ipairs` in the head of a loop. Throws the error of `ipairs` unless the first argument is a table. */
+/**
+ * Replaces a call of `ipairs` in a `for` loop header. Throws the same error as `ipairs` unless the first argument is a
+ * table.
+ */
 export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
   return new SequenceCursor(checkTable(args[0], 1, 'ipairs', args.length));
 }
 
 /**
- * Implements `error(value)` for compiled code, which knows its position: 'chunk:line: '. See `raise` for `receiver`.
+ * Implements `error(value)` for compiled code, which passes its `location` ('chunk:line: ') so that no stack trace is
+ * needed for the prefix. See `raise` in lua-errors.ts for `receiver`.
  */
 export function errorAt(location: string, value: LuaValue, receiver?: unknown): LuaResults {
   const text = typeof value === 'number' ? textOfNumber(value) : value;

@@ -19,7 +19,7 @@ import { LuaSyntaxError } from './lexer.ts';
 import { parse } from './parser.ts';
 import { VariableTypes } from './variable-types.ts';
 
-/** What compiled code calls by name. */
+/** The runtime members that generated code refers to by name. Renaming one requires changing the code generator. */
 const SCOPE: Record<string, unknown> = {
   ...operators,
   ...codeFunctions,
@@ -35,24 +35,24 @@ const SCOPE: Record<string, unknown> = {
 };
 const SCOPE_NAMES = Object.keys(SCOPE);
 const SCOPE_VALUES = Object.values(SCOPE);
-/** A chunk that names one of these may use coroutines. */
+/** A chunk that refers to one of these globals may use coroutines. */
 const COROUTINE_NAMES = ['coroutine', '_G', 'load', 'loadstring'];
-/** What V8 keeps for a character of code that has run: the text, bytecode and feedback. */
+/** The heap that V8 retains per character of executed code: source text, bytecode and type feedback. */
 export const HEAP_BYTES_PER_CHARACTER = 4;
 
-/** The length of all code that this thread has given to V8. */
+/** The total length of the code that this thread has passed to V8 for compilation. */
 export const compiled = { codeLength: 0 };
 
 /**
- * Returns the text of a function that takes the values of SCOPE, the globals, the long strings and the constants, and
- * returns the chunk's function.
+ * Generates the JavaScript source of a factory function. The factory takes the values of SCOPE, the globals, the long
+ * strings and the constants, and returns the chunk's main function.
  */
 export function generate(
   source: string,
   name: string,
   library: Library,
 ): { code: string; constants: readonly unknown[]; texts: readonly string[] } {
-  // An error can quote a token, which can be as long as the source.
+  // Charge memory for a syntax error message, which can quote a token as long as the source.
   allocate(source.length);
   const { main, globals } = parse(source, name);
   const bindings = new Bindings(library, (variable) => types.constantValue(variable));
@@ -67,8 +67,9 @@ export function generate(
 }
 
 /**
- * Compiles a chunk (latin1). `name` stands before lines in errors. The function takes the chunk's `...`.
- * Counts steps and memory, so it throws what a script's limits throw, besides LuaSyntaxError.
+ * Compiles a chunk (latin1) and returns its main function, whose arguments become the chunk's `...`. `name` precedes
+ * the line number in error messages. Throws LuaSyntaxError. Compilation is charged to the script's step and memory
+ * limits, so it can also throw their errors.
  */
 export function compile(source: string, name: string, library: Library): LuaFunction {
   try {
@@ -81,7 +82,7 @@ export function compile(source: string, name: string, library: Library): LuaFunc
     keepCode(filename, code, main);
     return main;
   } catch (error) {
-    // A chain of thousands of operators is as deep as it is long.
+    // A chain of thousands of operators overflows the stack, because each operator adds a level to the syntax tree.
     if (isRangeError(error)) throw new LuaSyntaxError(`${name}: chunk has too many syntax levels`);
     throw error;
   }

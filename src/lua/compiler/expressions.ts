@@ -4,16 +4,20 @@ import { Grammar } from './grammar.ts';
 import { ARITHMETIC, LEFT, RIGHT, UNARY } from './precedence.ts';
 import * as t from './tokens.ts';
 
-/** Lua stores the items of a table in portions. Until then they need registers. */
+/**
+ * Lua stores the positional items of a table constructor in batches of this size (LFIELDS_PER_FLUSH). Until then each
+ * item occupies a register.
+ */
 const ITEMS_PER_PORTION = 50;
 
 type TableItem = Extract<Expression, { type: 'table' }>['items'][number];
 
 /**
- * The layer of the parser above Grammar. It counts registers as Lua does; a subclass parses the bodies of functions.
+ * The parser layer above Grammar, which parses expressions and counts registers as Lua does. A subclass parses function
+ * bodies.
  */
 export abstract class ExpressionParser extends Grammar {
-  /** Parses what follows the word `function` and its name. */
+  /** Parses the parameter list and body that follow the keyword `function` and the function name. */
   protected abstract functionBody(isMethod: boolean, line: number): FunctionBody;
 
   protected name(): string {
@@ -22,7 +26,7 @@ export abstract class ExpressionParser extends Grammar {
     return text;
   }
 
-  /** Parses expressions between commas. The last one has no register yet. */
+  /** Parses a comma-separated list of expressions. The caller must allocate a register for the last expression. */
   private list(): Expression[] {
     const before = this.registers;
     const list = [this.expression(0)];
@@ -41,7 +45,7 @@ export abstract class ExpressionParser extends Grammar {
     return value;
   }
 
-  /** Parses a list of values that go to `targets` variables. */
+  /** Parses a list of expressions that are assigned to `targets` variables. */
   protected values(targets: number): Expression[] {
     const before = this.registers;
     const list = this.list();
@@ -55,7 +59,10 @@ export abstract class ExpressionParser extends Grammar {
     return list;
   }
 
-  /** Reads on as long as operators bind more strongly than `limit`. */
+  /**
+   * Parses an expression by precedence climbing: consumes binary operators while their precedence is higher than
+   * `limit`.
+   */
   private expression(limit: number): Expression {
     const { lexer, registers } = this;
     this.enterLevel();
@@ -70,7 +77,7 @@ export abstract class ExpressionParser extends Grammar {
   }
 
   private logical(left: Expression, token: number, before: number): Expression {
-    // In a chain, Lua tests the value that was read last, where it is.
+    // In a chain of `and` and `or`, Lua tests the most recent operand in place.
     this.toOperand(left.type === 'logical' ? left.right : left, before);
     this.registers = before;
     const right = this.expression(RIGHT[token]!);
@@ -143,7 +150,7 @@ export abstract class ExpressionParser extends Grammar {
     return expression;
   }
 
-  /** Parses a name, or an expression in brackets. */
+  /** Parses a name or a parenthesized expression. */
   protected prefix(): Expression {
     const { lexer, registers } = this;
     if (lexer.token === t.NAME) return this.variable();
@@ -250,7 +257,7 @@ export abstract class ExpressionParser extends Grammar {
     this.reserve(1);
     const { registers } = this;
     const items: TableItem[] = [];
-    /** An item without a key that has no register yet. */
+    /** The most recent positional item, which has not been assigned a register yet. */
     let last: Expression | null = null;
     let waiting = 0;
     lexer.next();

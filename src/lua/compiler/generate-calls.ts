@@ -1,12 +1,12 @@
 /**
- * Writes JavaScript for calls and lists of values. The code of a call has all results: one value as it is, several or
- * none as an array.
+ * Generates JavaScript for calls and expression lists. The code for a call evaluates to all results: a single result as
+ * a bare value, and zero or several results as an array.
  */
 import type { Call, Expression } from './ast.ts';
 import { atLine, type CodeContext, literal, withoutLine } from './code-context.ts';
 import { expression } from './generate-expressions.ts';
 
-/** Code of this length is not worth reading again to check whether it is a constant. */
+/** `isConstant` treats code of this length or more as not constant, to avoid scanning it again. */
 const LONG_CODE = 1000;
 
 /** Returns true if an expression may have any number of values at the end of a list. */
@@ -32,8 +32,8 @@ export function resultsOf(ctx: CodeContext, e: Expression, isLast = false): stri
 }
 
 /**
- * Returns the code for all results of a call. `isLast` says that the function returns them, so that Lua forgets it
- * before the call.
+ * Returns the code for all results of a call. `isLast` marks a tail call, for which Lua removes the calling function
+ * from its stack.
  */
 export function results(ctx: CodeContext, e: Call, isLast = false): string {
   if (isPlainError(ctx, e)) return errorCall(ctx, e, 'undefined');
@@ -57,7 +57,7 @@ function errorCall(ctx: CodeContext, e: Call, receiver: string): string {
 
 /** Returns the code for a call as a statement. */
 export function statementCall(ctx: CodeContext, e: Call): string {
-  // It returns only to pcall, which restores the depth.
+  // `errorAt` throws unless pcall is the direct caller. Pcall restores `run.depth`, so a plain `return` is safe here.
   if (!ctx.hasCoroutines && isPlainError(ctx, e)) return `return(${errorCall(ctx, e, 'this')})`;
   const known = e.type === 'call' ? ctx.bindings.calledByStatement(e.callee) : null;
   const last = e.args.at(-1);
@@ -68,8 +68,8 @@ export function statementCall(ctx: CodeContext, e: Call): string {
 }
 
 /**
- * Returns a comment about the call, for errors (src/lua/runtime/code-files.ts). It has `>` if the call is the last one
- * of its function, `:` for a method, and the function's name.
+ * Returns the JavaScript comment that annotates a call for error messages (parsed by src/lua/runtime/code-files.ts). It
+ * contains `>` for a tail call, `:` for a method call, and the function's name.
  */
 function note(ctx: CodeContext, e: Call, isLast: boolean): string {
   const last = isLast ? '>' : '';
@@ -80,8 +80,8 @@ function note(ctx: CodeContext, e: Call, isLast: boolean): string {
 }
 
 /**
- * Returns the code of the function to call, with its line, and that of the first argument that the source does not
- * show.
+ * Returns the code for the function to call, including its line marker, and the code for the implicit `self` argument
+ * ('' unless it is a method call).
  */
 function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
   const line = atLine(e.line);
@@ -103,8 +103,8 @@ function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
 }
 
 /**
- * Returns the code for f(a, g()), which needs no array if g returns one value, as it mostly does. What is evaluated
- * before g waits in temporaries.
+ * Returns the code for a call whose last argument is a call, as in f(a, g()). It avoids allocating an array in the
+ * common case that g returns one value. Operands that are evaluated before g are stored in temporaries.
  */
 function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): string {
   const names = ctx.take(e.args.length + 2);
@@ -125,14 +125,14 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
   return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
 }
 
-/** Returns true for a literal, or a value of the library. */
+/** Returns true if `code` is a literal or a reference to a library value (L0, L1 …). */
 function isConstant(code: string): boolean {
   return code.length < LONG_CODE && /^(?:[\d.]+|"[^"\\]*"|true|false|undefined|L\d+)$/.test(withoutLine(code));
 }
 
 /**
- * Returns the code for a call in a generator. There `begin` returns the results, or a generator that goes on with them
- * after a yield.
+ * Returns the code for a call inside a generator function. `begin` returns either the results or, if the callee can
+ * yield, a generator to which the code delegates with `yield*`.
  */
 function inCoroutine(ctx: CodeContext, e: Call, isLast: boolean): string {
   const [target, self] = targetOf(ctx, e);

@@ -1,6 +1,6 @@
 /**
- * Writes JavaScript for expressions. The code of an expression has exactly one value and can stand as an operand or
- * argument: what is not a name, a literal or a call is in brackets.
+ * Generates JavaScript for expressions. The code for an expression evaluates to exactly one value and can be used as an
+ * operand or argument: anything other than a name, a literal or a call is parenthesized.
  */
 import type { BinaryOperator, Expression } from './ast.ts';
 import { atLine, type CodeContext, literal, nameOf, operatorLine } from './code-context.ts';
@@ -26,7 +26,10 @@ const OPERATORS: Record<BinaryOperator, readonly [name: string, forNumbers: stri
   '>=': ['lessOrEqual', '>='],
 };
 
-/** A constructor with more fields becomes a list: V8 needs stack for each link of a chain of calls. */
+/**
+ * A table constructor with more fields is compiled to an array for `mixedTable` instead of a chain of `.with()` calls,
+ * because V8 uses stack space for each call in a chain.
+ */
 const MAX_CHAINED_FIELDS = 200;
 
 /** Returns the code of `e`, and counts its length and nesting. Throws LuaSyntaxError if the chunk becomes too long. */
@@ -78,7 +81,10 @@ function numberLiteral(value: number): string {
   return value < 0 || Object.is(value, -0) ? `(${Object.is(value, -0) ? '-0' : value})` : String(value);
 }
 
-/** Returns the code for an expression whose binding is known, or null. */
+/**
+ * Returns the code for an expression that resolves to a library value at compile time, or null for any other
+ * expression.
+ */
 function bound(ctx: CodeContext, e: Expression): string | null {
   const binding = ctx.resolve(e);
   if (binding === null) return null;
@@ -149,14 +155,14 @@ function unary(ctx: CodeContext, e: Extract<Expression, { type: 'unary' }>): str
   return `${mark}${name}(${operand},${literal(names + ctx.describe(e.operand))})`;
 }
 
-/** Returns true if an expression can be written twice, because it is cheap and has no side effects. */
+/** Returns true if the code for an expression can be emitted twice, because it is cheap and has no side effects. */
 function isName(e: Expression): boolean {
   return e.type === 'local' || e.type === 'number';
 }
 
 /**
- * Returns true if `operand` must be read after `other`. Lua reads a local variable last, so it sees what a call in
- * `other` has assigned to it.
+ * Returns true if `operand` must be read after `other` is evaluated. Lua reads a local variable only when the operator
+ * executes, so it observes any assignment made by a call in `other`.
  */
 export function isReadLast(ctx: CodeContext, operand: Expression, other: Expression): boolean {
   if (operand.type !== 'local' || isName(other) || other.type === 'string' || other.type === 'function') return false;
@@ -164,7 +170,7 @@ export function isReadLast(ctx: CodeContext, operand: Expression, other: Express
   return variable.isCaptured && variable.isAssigned && ctx.current.owned.has(variable);
 }
 
-/** Computes a value before the code that uses it. */
+/** Returns code that first stores `value` in a temporary and then evaluates `code(name of the temporary)`. */
 export function withValue(ctx: CodeContext, value: string, code: (name: string) => string): string {
   const [name] = ctx.take(1);
   ctx.release(1);
@@ -195,7 +201,10 @@ function operation(ctx: CodeContext, e: Binary, left: string, right: string): st
   return `(${checks.filter(Boolean).join('&&')}?${left}${forNumbers}${right}:${slow})`;
 }
 
-/** Returns the call of an operator's function. Lua compares a > b as b < a, but evaluates a first. */
+/**
+ * Returns a call of the runtime function that implements the operator. Lua compares a > b as b < a, but evaluates a
+ * first.
+ */
 function slowBinary(ctx: CodeContext, e: Binary, name: string, left: string, right: string): string {
   const { mark, names } = ctx.chainLine(e, e.left, left, right);
   if (e.operator === '>' || e.operator === '>=') {
@@ -228,7 +237,7 @@ function table(ctx: CodeContext, e: Extract<Expression, { type: 'table' }>): str
       return `${code}${operatorLine(line, keyCode, valueCode).mark}.with(${keyCode},${valueCode})`;
     }, made);
   }
-  // The items stay in source order: [key, value …], and then what follows the last comma.
+  // Keep the items in source order: first the [key, value …] pairs, then a final item that expands to multiple values.
   const last = e.items.at(-1)!;
   const end = last.key === null && isMultiple(ctx, last.value) ? [last.value] : [];
   const pairs = e.items

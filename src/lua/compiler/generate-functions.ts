@@ -1,4 +1,4 @@
-/** Writes JavaScript for functions. */
+/** Generates JavaScript for functions. */
 import type { Expression, FunctionBody } from './ast.ts';
 import { type CodeContext, type FunctionCode, nameOf } from './code-context.ts';
 import { isMultiple } from './generate-calls.ts';
@@ -6,13 +6,17 @@ import { expression } from './generate-expressions.ts';
 import { block, countSteps } from './generate-statements.ts';
 
 /**
- * Nested calls are counted in units of this many variables and temporaries, as an estimate of the stack that they need.
+ * A call adds one extra unit to `run.depth` per this many variables and temporaries, as an estimate of the size of its
+ * stack frame.
  */
 const NAMES_PER_DEPTH = 32;
-/** Each level of a deeper expression holds about NAMES_PER_LEVEL values on the stack. */
+/** Each level of expression nesting beyond this depth is counted as NAMES_PER_LEVEL values on the stack. */
 const MAX_UNCOUNTED_NESTING = 32;
 const NAMES_PER_LEVEL = 4;
-/** Marks around the value of a `return`, until it is known whether the function counts its depth. */
+/**
+ * Placeholders around the value of a `return`. They are replaced once it is known whether the function must restore
+ * `run.depth`.
+ */
 const RETURN = '\u0002';
 const END = '\u0003';
 
@@ -35,7 +39,8 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   if (body.isVararg) parameters.push('...va');
   const code = block(ctx, body.body) + (body.body.at(-1)?.type === 'return' ? '' : returnCode('NONE'));
   ctx.current = outer;
-  // A function with a large frame counts its depth even if it calls only the library, which can call it again.
+  // A function with a large stack frame tracks its depth even if it calls only library functions, because the library
+  // can call it again.
   if (own.maxNesting > MAX_UNCOUNTED_NESTING) own.mayRecurse = true;
   const temporaries = ['t', ...Array.from({ length: own.maxTemporaries }, (_, i) => `t${i}`)].join();
   const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}`;
@@ -45,12 +50,12 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   return ctx.hasCoroutines ? `generator(function*${text})` : `(function${text})`;
 }
 
-/** The label of a function's code, for calls of itself at its end. */
+/** The label of the loop around a function body. A self tail call jumps to it. */
 const BEGIN = 'begin';
 
 /**
- * Returns the code for `return f(…)` in f itself as a jump, because Lua needs no stack for it. Returns null if that is
- * not possible, for example because a closure would see how the parameters change.
+ * Compiles a self tail call (`return f(…)` inside f) as a jump, because a tail call uses no stack in Lua. Returns null
+ * if that is not possible, for example because a closure would observe the reassignment of the parameters.
  */
 export function jumpToBegin(ctx: CodeContext, value: Expression): string | null {
   const { current } = ctx;
@@ -69,7 +74,10 @@ export function jumpToBegin(ctx: CodeContext, value: Expression): string | null 
   return `{${[...values, ...stores].join('')}continue ${BEGIN};}`;
 }
 
-/** Returns a `return` of the code `value` as marks, which `functionCode` replaces once it knows the whole function. */
+/**
+ * Returns a `return` statement for the code `value` with placeholders, which `functionCode` replaces after it has
+ * generated the whole function.
+ */
 export function returnCode(value: string): string {
   return `${RETURN}(${value})${END}`;
 }

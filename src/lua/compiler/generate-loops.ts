@@ -1,4 +1,4 @@
-/** Writes JavaScript for the two kinds of `for`. */
+/** Generates JavaScript for numeric and generic `for` loops. */
 import type { Expression, Statement } from './ast.ts';
 import { atLine, type CodeContext, nameOf } from './code-context.ts';
 import { valueList } from './generate-calls.ts';
@@ -7,23 +7,26 @@ import { block, countSteps } from './generate-statements.ts';
 
 type Of<Type extends Statement['type']> = Extract<Statement, { type: Type }>;
 
-/** Returns the code of `for i = a, b, c`, as one block. Only values that may be no numbers are checked. */
+/**
+ * Returns the code for `for i = a, b, c` as one block. Emits runtime checks only for values that are not statically
+ * known to be numbers.
+ */
 export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   const { id } = s.variable;
   const [start, limit, step] = [`$a${id}`, `$e${id}`, `$s${id}`];
   const stepValue: Expression = s.step ?? { type: 'number', value: 1 };
   const values = [s.start, s.end, stepValue].map((value) => expression(ctx, value));
-  // Lua evaluates all three before it checks them.
+  // Lua evaluates all three expressions before it checks their types.
   const check = (e: Expression, name: string, what: string): string =>
     ctx.types.typeOf(e) === 'number' ? '' : `${atLine(s.line)}${name}=loopNumber(${name},'${what}');`;
   const checks = check(s.start, start, 'initial') + check(s.end, limit, 'limit') + check(stepValue, step, 'step');
   const name = ctx.declare(s.variable);
-  // The body may assign to its variable, which does not change the loop.
+  // An assignment to the loop variable must not affect the iteration, so such a loop uses a separate counter.
   const counter = s.variable.isAssigned ? `$i${id}` : name;
   const copy = counter === name ? '' : `let ${name}=${counter};`;
   const [up, down] = [`${counter}<=${limit}`, `${counter}>=${limit}`];
   const test = stepValue.type === 'number' && stepValue.value > 0 ? up : `(${step}>0?${up}:${down})`;
-  // Lua begins one step before the start, which shows where that is not exact.
+  // Lua subtracts the step from the start and then adds it again. The rounding error is observable, so do the same.
   const head = `let ${counter}=${start}-${step}+${step};${test};${counter}+=${step}`;
   const declared = `let ${start}=${values[0]},${limit}=${values[1]},${step}=${values[2]};${checks}`;
   const body = block(ctx, s.body);
@@ -47,7 +50,10 @@ export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
 
 type Call = Extract<Expression, { type: 'call' }>;
 
-/** Returns the code for `for k, v in pairs(t)` and `for i, v in ipairs(t)`, without the functions that these return. */
+/**
+ * Returns the code for `for k, v in pairs(t)` and `for i, v in ipairs(t)`, using a cursor instead of the iterator
+ * function.
+ */
 function overTable(ctx: CodeContext, s: Of<'forIn'>, { args, line }: Call, path: 'pairs' | 'ipairs'): string {
   const cursor = `$c${s.variables[0].id}`;
   const head = `const ${cursor}=${atLine(line)}${path}Cursor(${valueList(ctx, args)})`;

@@ -1,4 +1,4 @@
-/** Writes JavaScript for statements. */
+/** Generates JavaScript for statements. */
 import type { Expression, Statement, Target } from './ast.ts';
 import { type CodeContext, literal, nameOf, operatorLine } from './code-context.ts';
 import { isMultiple, resultsOf, statementCall, valueList } from './generate-calls.ts';
@@ -8,7 +8,10 @@ import { forIn, numericFor } from './generate-loops.ts';
 
 const CHARACTERS_PER_STEP = 128;
 
-/** Returns code that counts one turn of a loop or one call of a function, by the length of its `code`. */
+/**
+ * Returns code that charges the steps for one loop iteration or function call, in proportion to the length of the body
+ * `code`.
+ */
 export function countSteps(code: string): string {
   return `if((run.steps-=${1 + Math.floor(code.length / CHARACTERS_PER_STEP)})<0)look();`;
 }
@@ -67,19 +70,26 @@ function returned(ctx: CodeContext, { values }: Of<'return'>): string {
 
 // ---- assignments
 
-/** The code that makes values available, and the code of the value for each target. */
+/**
+ * An expression list adjusted to the targets of an assignment: setup code (`before`), and the code of the value for
+ * each target.
+ */
 interface Spread {
   before: string;
   values: string[];
 }
 
-/** Evaluates `values` for `count` targets. If the last one has many values, `name` holds them. */
+/**
+ * Generates the code of `values` for `count` targets. If the last expression expands to multiple values, they are
+ * stored in the temporary `name`.
+ */
 function spread(ctx: CodeContext, values: readonly Expression[], count: number, name: string): Spread {
   const last = values.at(-1);
   if (last === undefined || values.length >= count || !isMultiple(ctx, last)) {
     return { before: '', values: values.map((value) => expression(ctx, value)) };
   }
-  // Each expression is generated once. Twice would double the time with each nested function.
+  // Generate each expression only once. Generating it twice would double the compile time with each level of nested
+  // functions.
   const codes = values.slice(0, -1).map((value) => expression(ctx, value));
   const from = values.length - 1;
   const many = last.type === 'vararg' ? 'va' : `all(${resultsOf(ctx, last)})`;
@@ -90,7 +100,7 @@ function spread(ctx: CodeContext, values: readonly Expression[], count: number, 
 }
 
 function local(ctx: CodeContext, { variables, values }: Of<'local'>): string {
-  // The values do not see the new variables.
+  // Generate the values before declaring the variables, which are not in scope in their own initializers.
   const [results] = ctx.take(1);
   const { before, values: codes } = spread(ctx, values, variables.length, results);
   ctx.release(1);

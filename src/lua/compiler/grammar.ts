@@ -1,16 +1,16 @@
 /**
- * What all rules of Lua's grammar share: expected tokens, nesting, and when Lua generates code.
+ * Shared parts of the grammar rules: expected tokens, the nesting limit, and a model of when Lua emits bytecode.
  *
- * Lua generates code while it parses, and two things that scripts can see depend on that. An error names the line of
- * the last token that was read when the failing instruction was generated. And all that a function needs at the same
- * time must fit into 250 registers.
+ * Lua emits bytecode while it parses, which scripts can observe in two ways. First, a runtime error reports the line of
+ * the last token that had been read when the failing instruction was emitted. Second, all values that are live at the
+ * same time in a function must fit into 250 registers.
  */
 import type { Expression } from './ast.ts';
 import type { Lexer } from './lexer.ts';
 import type { Names } from './names.ts';
 import { textOfToken } from './tokens.ts';
 
-/** The max nesting of blocks and expressions together. */
+/** The maximum combined nesting depth of blocks and expressions. */
 export const MAX_LEVELS = 200;
 const REGISTERS = 250;
 
@@ -20,9 +20,9 @@ export abstract class Grammar {
   protected readonly names: Names;
   /** The number of nested blocks and expressions around the current position. */
   protected level = 0;
-  /** The number of registers in use by local variables and by values that wait for the rest of an expression. */
+  /** The number of registers in use by local variables and by intermediate values of the current expression. */
   protected registers = 0;
-  /** The newest operation on numbers only, which Lua computes at once: 60 * 60. */
+  /** The most recent operation on numeric constants, such as 60 * 60. Lua folds it into a constant at compile time. */
   protected folded: Expression | null = null;
 
   constructor(lexer: Lexer, names: Names) {
@@ -41,7 +41,7 @@ export abstract class Grammar {
     this.lexer.next();
   }
 
-  /** Expects the token that closes `opening`, which stands on `line`. */
+  /** Consumes the token that closes `opening`, or throws. `line` is the line of `opening`, for the error message. */
   protected expectClosing(token: number, opening: number, line: number): void {
     if (this.skip(token)) return;
     if (line === this.lexer.line) this.expect(token);
@@ -53,7 +53,7 @@ export abstract class Grammar {
     if (++this.level > MAX_LEVELS) this.lexer.fail('chunk has too many syntax levels');
   }
 
-  /** Frees all registers but those of local variables, as between statements. */
+  /** Frees all registers except those of local variables, as Lua does between statements. */
   protected freeRegisters(): void {
     this.registers = this.names.localCount();
   }
@@ -64,8 +64,8 @@ export abstract class Grammar {
   }
 
   /**
-   * Notes that a global or an index is read now. Until then its line is 0. `before` is the number of registers in use
-   * before the expression.
+   * Marks the point at which Lua emits the instruction that reads a global or an index, and sets the expression's line,
+   * which is 0 until then. `before` is the number of registers in use before the expression.
    */
   protected read(expression: Expression, before: number): void {
     const { type } = expression;
@@ -81,7 +81,7 @@ export abstract class Grammar {
     this.reserve(1);
   }
 
-  /** Makes a value an operand. Constants and the function's own variables need no register. */
+  /** Allocates a register for an operand if Lua needs one. Constants and the current function's locals need none. */
   protected toOperand(expression: Expression, before: number): void {
     switch (expression.type) {
       case 'nil':

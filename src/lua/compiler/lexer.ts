@@ -1,8 +1,8 @@
 /**
- * Cuts the source of a chunk into tokens.
+ * Splits the source of a chunk into tokens.
  *
- * `next` makes the next token the current one: `token` says which, `text` is the name or the value of a string,
- * `number` that of a number.
+ * `next` advances to the next token. Afterwards `token` is its kind, `text` is the identifier or string value, and
+ * `number` is the numeric value.
  */
 import { chunkTooLarge, countNode, MAX_TOKENS } from './chunk-limits.ts';
 import { DIGIT, KINDS, LiteralReader, LuaSyntaxError, NEWLINE, RETURN, SPACE, WORD } from './literals.ts';
@@ -14,14 +14,17 @@ const QUOTE = 34;
 const APOSTROPHE = 39;
 const TILDE = 126;
 
-/** Has no current token until the first `next`. Throws LuaSyntaxError for a malformed token, or too many of them. */
+/**
+ * There is no current token until the first call of `next`. Throws LuaSyntaxError for a malformed token, or after
+ * MAX_TOKENS tokens.
+ */
 export class Lexer extends LiteralReader {
   token = 0;
   text = '';
   number = 0;
   /** The line on which the token before the current one ended. */
   lastLine = 1;
-  /** What `peek` has read, otherwise END_OF_SOURCE. */
+  /** The lookahead token that `peek` has read, or END_OF_SOURCE if there is none. */
   private peeked = t.END_OF_SOURCE;
   private peekedText = '';
   private tokenCount = 0;
@@ -39,7 +42,7 @@ export class Lexer extends LiteralReader {
     }
   }
 
-  /** Returns the token after the current one, which must be a name. */
+  /** Returns the next token without consuming it. The current token must be a name. */
   peek(): number {
     const name = this.text;
     this.peeked = this.read();

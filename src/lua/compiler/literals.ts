@@ -5,10 +5,10 @@ import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';
 
-/** Says that a chunk cannot be compiled. The message usually begins with `chunk:line:`. */
+/** Thrown when a chunk cannot be compiled. The message usually begins with `chunk:line:`. */
 export class LuaSyntaxError extends Error {}
 
-// What a byte can be part of.
+// Character class flags, stored per byte in KINDS.
 export const SPACE = 1;
 export const DIGIT = 2;
 export const WORD = 4;
@@ -26,26 +26,26 @@ const ZERO = 48;
 const NINE = 57;
 const BACKSLASH = 92;
 const [SMALL_E, LARGE_E] = [101, 69];
-/** What a letter stands for after a backslash. */
+/** Maps the letter of an escape sequence to the character that it denotes. */
 const ESCAPES: ReadonlyMap<number, string> = new Map(
   [...'abfnrtv'].map((letter, index) => [letter.charCodeAt(0), '\x07\b\f\n\r\t\v'[index]!]),
 );
-/** Integers with fewer digits are exact. */
+/** Integers with up to this many digits are represented exactly by a double. */
 const MAX_DIGITS = 15;
-/** Each escape adds two parts to the string that is being joined. */
+/** The memory charged per escape sequence, which appends two fragments to the string being concatenated. */
 const ESCAPE_BYTES = 64;
 const ESCAPE_STEPS = 5;
 
 /** The base class of Lexer. `source` is latin1, and `chunk` is the name that errors show. */
 export class LiteralReader {
-  /** The line on which the newest token ends. */
+  /** The line on which the most recent token ends. */
   line = 1;
   protected readonly source: string;
   protected readonly chunk: string;
-  /** The source with a zero byte after it. */
+  /** The source followed by a terminating NUL byte. */
   protected readonly bytes: Uint8Array;
   protected position = 0;
-  /** Where the newest token begins. */
+  /** The offset at which the most recent token begins. */
   protected start = 0;
 
   constructor(source: string, chunk: string) {
@@ -58,7 +58,7 @@ export class LiteralReader {
   }
 
   fail(message: string, near?: string): never {
-    // Lua prints the token as a C string.
+    // Lua prints the token as a C string, so it is truncated at the first NUL byte.
     const suffix = near === undefined ? '' : ` near '${near.split('\0', 1)[0]}'`;
     throw new LuaSyntaxError(`${this.chunk}:${this.line}: ${message}${suffix}`);
   }
@@ -75,7 +75,10 @@ export class LiteralReader {
     this.line++;
   }
 
-  /** Skips one of two characters. A zero byte passes for them, too: Lua searches them with strchr. */
+  /**
+   * Consumes the next byte if it is `one` or `other`. A NUL byte in the source also matches, because Lua tests with
+   * strchr.
+   */
   protected skip(one: number, other: number): boolean {
     const byte = this.bytes[this.position];
     if (byte !== one && byte !== other && (byte !== 0 || this.isAtEnd())) return false;
@@ -118,8 +121,8 @@ export class LiteralReader {
   }
 
   /**
-   * Reads a backslash and the characters after it, and returns what they stand for. `before` is the string so far, for
-   * an error.
+   * Reads an escape sequence and returns the character that it denotes. `before` is the string read so far, for the
+   * error message.
    */
   private escape(before: string): string {
     const { bytes } = this;
@@ -142,14 +145,17 @@ export class LiteralReader {
       : String.fromCharCode(value);
   }
 
-  /** Skips [ and the = after it. If another [ follows, returns the number of =, otherwise -1. */
+  /**
+   * Consumes `[` and any `=` after it. Returns the number of `=` (the level of the long bracket) if another `[`
+   * follows, otherwise -1.
+   */
   protected longBracket(): number {
     const from = ++this.position;
     while (this.bytes[this.position] === ASSIGN) this.position++;
     return this.bytes[this.position] === OPEN_INDEX ? this.position - from : -1;
   }
 
-  /** Skips a long string or comment, from its second [ on, and returns what is in it. */
+  /** Reads a long string or long comment, starting at its second `[`, and returns its content. */
   protected long(level: number, what: 'string' | 'comment'): string {
     const from = this.position + 1;
     const closing = `]${'='.repeat(level)}]`;

@@ -3,14 +3,15 @@ import type { Statement, Variable } from './ast.ts';
 import { ExpressionParser } from './expressions.ts';
 import * as t from './tokens.ts';
 
-/** Variables without a name that Lua needs for each `for`. */
+/** The number of hidden control variables that Lua allocates for each `for` loop. */
 const OWN_VARIABLES = 3;
 
 /**
- * The layer of the parser above ExpressionParser. Each rule begins at its keyword; a subclass parses the statements.
+ * The parser layer above ExpressionParser, which parses loops. Each rule starts at the loop's keyword. A subclass
+ * parses the statements.
  */
 export abstract class LoopParser extends ExpressionParser {
-  /** Parses statements up to the word that ends their block. */
+  /** Parses statements up to the keyword that closes their block. */
   protected abstract statements(): Statement[];
 
   protected while(line: number): Statement {

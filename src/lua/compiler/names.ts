@@ -1,14 +1,14 @@
 /**
- * What names mean at the position that is being parsed, and Lua's limits for them.
+ * Tracks the lexical scopes during parsing, and enforces Lua's limits on locals and upvalues.
  *
- * A Map holds the innermost variable of every name; what it hides is in its `hidden`.
+ * A Map stores the innermost binding of each name. Each binding links to the binding that it shadows.
  */
 import type { Variable } from './ast.ts';
 import type { Lexer } from './lexer.ts';
 
 const MAX_LOCALS = 200;
 const MAX_UPVALUES = 60;
-/** The max locals of a function, including those that are not visible at the same time. */
+/** The maximum number of locals declared in one function, including locals that are not in scope at the same time. */
 const MAX_LOCALS_IN_ALL = 32_767;
 
 interface Binding {
@@ -21,14 +21,14 @@ interface Binding {
 /** A function that is being parsed. */
 export interface FunctionNames {
   readonly outer: FunctionNames | null;
-  /** The line on which it begins, or 0 for the main function. */
+  /** The line on which the function begins, or 0 for the main function. */
   readonly line: number;
-  /** Visible variables of its own. */
+  /** The function's local variables that are currently in scope. */
   readonly locals: Binding[];
-  /** Locals without a name: three for each `for`. */
+  /** The number of hidden control variables: three for each enclosing `for` loop. */
   unnamed: number;
   localsInAll: number;
-  /** Variables of outer functions that it or its inner functions use. */
+  /** Variables of outer functions that this function or its inner functions use. */
   readonly upvalues: Variable[];
   isVararg: boolean;
   usesVararg: boolean;
@@ -36,7 +36,7 @@ export interface FunctionNames {
   loops: number;
 }
 
-/** The scopes of one chunk. It begins inside the main function, and throws LuaSyntaxError when a limit is passed. */
+/** The scopes of one chunk, starting in the main function. Throws LuaSyntaxError when a limit is exceeded. */
 export class Names {
   readonly globals = new Set<string>();
   /** The innermost function. */
@@ -60,13 +60,16 @@ export class Names {
     this.current = this.current.outer!;
   }
 
-  /** Makes a variable that is not visible yet. `pending` is the number of others that are not. */
+  /**
+   * Creates a variable that is not in scope until `activate`. `pending` is the number of other variables that are not
+   * in scope yet.
+   */
   create(name: string, pending: number): Variable {
     this.checkLocals(pending + 1);
     return { name, id: ++this.lastId, isAssigned: false, isCaptured: false };
   }
 
-  /** Makes a variable visible from here on. */
+  /** Brings a variable into scope. */
   show(variable: Variable): void {
     const { name } = variable;
     const binding = { variable, owner: this.current, hidden: this.bindings.get(name), isUsed: false };
@@ -74,19 +77,24 @@ export class Names {
     this.current.locals.push(binding);
   }
 
-  /** Makes a variable visible at once. */
+  /** Creates a variable and immediately brings it into scope. */
   declare(name: string): Variable {
     const variable = this.create(name, 0);
     this.show(variable);
     return variable;
   }
 
-  /** Returns the number of visible variables of the function, plus the unnamed ones of its loops. */
+  /**
+   * Returns the number of the current function's locals in scope, including the hidden control variables of its loops.
+   */
   localCount(): number {
     return this.current.locals.length + this.current.unnamed;
   }
 
-  /** Counts new locals: `more` of them are not visible yet. */
+  /**
+   * Counts one new local and checks the limits. `more` is the number of locals, including this one, that are not in
+   * scope yet.
+   */
   checkLocals(more: number): void {
     const { current } = this;
     if (this.localCount() + more > MAX_LOCALS) this.tooMany(current, MAX_LOCALS, 'local variables');
@@ -98,7 +106,7 @@ export class Names {
     return this.lexer.fail(`${name} has more than ${limit} ${what}`);
   }
 
-  /** Ends a block. The first `remaining` visible variables of the function stay. */
+  /** Closes a block: removes all but the first `remaining` locals of the current function from scope. */
   leave(remaining: number): void {
     const { locals } = this.current;
     while (locals.length > remaining) {
@@ -120,12 +128,12 @@ export class Names {
     return variable;
   }
 
-  /** Returns false for a variable of an outer function that the current one has used. */
+  /** Returns false if the variable is an upvalue of the current function. */
   isOwn(variable: Variable): boolean {
     return !variable.isCaptured || !this.current.upvalues.includes(variable);
   }
 
-  /** Counts an upvalue in `user` and in all functions between it and the owner, the outermost first. */
+  /** Registers `variable` as an upvalue of `user` and of every function between `user` and `owner`, outermost first. */
   private capture(variable: Variable, owner: FunctionNames, user: FunctionNames): void {
     if (user.upvalues.includes(variable)) return;
     variable.isCaptured = true;

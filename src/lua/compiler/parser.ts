@@ -42,7 +42,7 @@ class Parser extends LoopParser {
     return token === t.END || token === t.ELSE || token === t.ELSEIF || token === t.UNTIL || token === t.END_OF_SOURCE;
   }
 
-  /** Parses statements with variables of their own. */
+  /** Parses statements in a new scope. */
   private block(): Statement[] {
     const outside = this.names.current.locals.length;
     const body = this.statements();
@@ -148,7 +148,10 @@ class Parser extends LoopParser {
     return { type: 'assign', targets: found.map((target) => this.target(target, lexer.lastLine)), values, line };
   }
 
-  /** Parses a call or something that can be assigned to. An expression in brackets is neither. */
+  /**
+   * Parses a call or an assignment target. A parenthesized expression is neither, so it is wrapped in a `single` node,
+   * which the caller rejects.
+   */
   private assignable(): Expression {
     const isInBrackets = this.lexer.token === t.OPEN;
     const { registers } = this;
@@ -177,7 +180,7 @@ class Parser extends LoopParser {
     const { isVararg, usesVararg } = current;
     const arg =
       isVararg && current.locals[parameters.length]!.isUsed ? current.locals[parameters.length]!.variable : null;
-    // In a function that uses `...`, the variable has no value.
+    // In a function that uses `...`, the variable `arg` exists but is nil.
     if (arg !== null && usesVararg) body.unshift({ type: 'local', variables: [arg], values: [], line });
     names.closeFunction();
     this.registers = registers;

@@ -1,13 +1,13 @@
-/** How strongly the operators of Lua bind. */
+/** The precedence of Lua's operators. A higher number binds more tightly. */
 import { NUMBER_OF_TOKENS, tokenOf } from './tokens.ts';
 
-/** How strongly a token binds as an operator to its left operand, or 0 if it is not an operator. */
+/** The left precedence of each token, or 0 if the token is not a binary operator. */
 export const LEFT = new Uint8Array(NUMBER_OF_TOKENS);
-/** The same for the right operand. */
+/** The right precedence of each token. It is lower than the left precedence for right-associative operators. */
 export const RIGHT = new Uint8Array(NUMBER_OF_TOKENS);
-/** How strongly the operators with one operand bind. */
+/** The precedence of the unary operators. */
 export const UNARY = 8;
-/** Operators on numbers bind at least so strongly. */
+/** The lowest precedence of an arithmetic operator. */
 export const ARITHMETIC = 6;
 const PRIORITIES: [operators: string, left: number, right: number][] = [
   ['or', 1, 1],

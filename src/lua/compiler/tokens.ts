@@ -1,4 +1,7 @@
-/** Tokens of Lua are numbers: a character that stands for itself has its own code, the others follow from 257 on. */
+/**
+ * Tokens are numbers, as in Lua: a single-character token is its character code, and all other tokens are numbered from
+ * 257.
+ */
 
 const FIRST = 257;
 const TEXTS = (

@@ -1,8 +1,8 @@
 /**
- * Finds out which local variables always have the same type of value. Compiled code then needs no checks for them.
+ * Infers which local variables always hold values of the same type, so that compiled code can omit their type checks.
  *
- * It begins with the assumption that each variable has the type of the first value assigned to it, and gives up those
- * that this contradicts, until nothing changes.
+ * The analysis is an optimistic fixed-point iteration. It assumes that each variable has the type of the first value
+ * assigned to it, and drops contradicted assumptions until nothing changes.
  */
 import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
 import { countNode } from './chunk-limits.ts';
@@ -10,23 +10,26 @@ import { countNode } from './chunk-limits.ts';
 /** The type of a value, or null if it is unknown or not always the same. */
 export type StaticType = 'number' | 'string' | 'boolean' | 'table' | 'function' | null;
 
-/** 'any' means that the type is not computed yet, so it does not contradict anything. */
+/** 'any' means that the type has not been computed yet, so it is compatible with every type. */
 type Assumed = StaticType | 'any';
 
 /** Returns the type that a call always returns, or null. */
 export type CallTypes = (callee: Expression) => StaticType;
 
 const ARITHMETIC = new Set(['+', '-', '*', '/', '%', '^']);
-/** After this many rounds no variable gets a type. Real programs need fewer than ten. */
+/**
+ * If the inference has not converged after this many rounds, all types are unknown. Real programs need fewer than ten
+ * rounds.
+ */
 const MAX_ROUNDS = 50;
 
 /** The types of one chunk. The constructor only collects the assignments; `infer` must follow. */
 export class VariableTypes {
   private readonly types = new Map<Variable, Assumed>();
-  /** What the source assigns to each variable. Null stands for a value that no expression shows. */
+  /** The expressions assigned to each variable. Null represents a value without an expression, such as a parameter. */
   private readonly values = new Map<Variable, (Expression | null)[]>();
   private readonly callTypes: CallTypes;
-  /** Types of operations, which may have very many operands. */
+  /** Caches the types of unary, binary and logical expressions, which can form very long chains. */
   private readonly found = new Map<Expression, Assumed>();
 
   constructor(main: FunctionBody, callTypes: CallTypes) {
@@ -51,14 +54,16 @@ export class VariableTypes {
     }
   }
 
-  /** Gives up assumptions that the values of variables contradict. Returns false if there were none. */
+  /**
+   * Runs one round: merges the types of each variable's values into its assumed type. Returns false if no type changed.
+   */
   private refute(): boolean {
     const { found, types } = this;
     let hasChanged = false;
     found.clear();
     for (const [variable, values] of this.values) {
       const before = types.get(variable)!;
-      // What was given up stays so. Otherwise variables could change in a circle.
+      // Merge with the previous type so that an unknown type stays unknown. Otherwise the iteration could cycle.
       const type = values.map((value) => (value === null ? null : this.assumedType(value))).reduce(common, before);
       if (type === before) continue;
       types.set(variable, type);
@@ -136,7 +141,10 @@ export class VariableTypes {
     else values.push(value);
   }
 
-  /** Notes what is assigned to each variable. Values beyond the last expression come from a call or are nil. */
+  /**
+   * Records the value assigned to each variable. Variables beyond the last expression receive extra call results or
+   * nil, so their type is unknown.
+   */
   private markAll(variables: readonly (Variable | null)[], values: readonly Expression[]): void {
     variables.forEach((variable, i) => {
       if (variable === null) return;

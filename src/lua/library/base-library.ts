@@ -1,4 +1,4 @@
-/** The basic functions of Lua, without those that compile code. */
+/** Lua's base library, except for the functions that compile code (load-library.ts). */
 import { getHeapStatistics } from 'node:v8';
 import { badArgument, checkAny, checkInt, checkTable, checkText, optionalInt } from '../runtime/arguments.ts';
 import { spend } from '../runtime/limits.ts';
@@ -19,16 +19,16 @@ import { callValue, pcall, xpcall } from '../runtime/protected-call.ts';
 import { LuaTable } from '../runtime/table.ts';
 import { error } from './error-function.ts';
 
-/** Arguments and results of a function of the library have to fit into this many slots of Lua's stack. */
+/** The arguments and results of a library function must fit into this many slots of Lua's C stack. */
 const STACK_SLOTS = 8000;
-/** 8 values are copied in the time of one step. */
+/** Copying 8 values costs one step. */
 const VALUES_PER_STEP_LOG2 = 3;
 
 function assert(...values: readonly LuaValue[]): LuaResults {
   checkAny(1, 'assert', values.length);
   if (isTrue(values[0])) return values.length === 1 ? values[0] : values;
   const message = values[1] === undefined ? 'assertion failed!' : checkText(values[1], 2, 'assert', values.length);
-  // C copies it up to a zero byte.
+  // Lua copies the message as a C string, so it is truncated at the first NUL byte.
   throw new LuaError(message.split('\0', 1)[0], 1);
 }
 
@@ -59,7 +59,10 @@ function rawset(table: LuaValue, key: LuaValue, value: LuaValue): LuaResults {
   return checked;
 }
 
-/** Sets a key for a library function. Errors of the table itself have no line if a library function has caused them. */
+/**
+ * Sets a key on behalf of a library function. As in Lua, the resulting errors (read-only table, nil or NaN key) have no
+ * line prefix.
+ */
 export function setFromLibrary(table: LuaTable, key: LuaValue, value: LuaValue): void {
   if (table.isReadonly || key === undefined || Number.isNaN(key)) callFromLibrary(() => setInTable(table, key, value));
   else table.set(key, value);
@@ -168,7 +171,7 @@ function tostring(value: LuaValue): LuaResults {
   return `${typeName(value)}: ${addressOf(value)}`;
 }
 
-/** The made-up addresses of objects look like those on the heap of a C program. */
+/** `tostring` assigns synthetic addresses to objects, which resemble heap addresses of a C program. */
 const FIRST_ADDRESS = 0x7f5a_0000_0000;
 const ADDRESS_STEP = 0x40;
 const addresses = new WeakMap<object, string>();
@@ -187,7 +190,10 @@ function addressOf(value: LuaTable | LuaFunction | object): string {
 
 // ---- memory
 
-/** What collectgarbage has set, in percent. It has no effect: the garbage collector of JavaScript runs by itself. */
+/**
+ * The parameters set through collectgarbage, in percent. They are only stored, and do not affect V8's garbage
+ * collector.
+ */
 const collector = { setpause: 200, setstepmul: 200 };
 
 function collectgarbage(option: LuaValue, value: LuaValue): LuaResults {
@@ -197,7 +203,7 @@ function collectgarbage(option: LuaValue, value: LuaValue): LuaResults {
     case 'count':
       return getHeapStatistics().used_heap_size / 1024;
     case 'step':
-      // True means that a cycle has ended, which scripts may wait for.
+      // Report that a collection cycle has finished, because a script may loop until it has.
       return true;
     case 'setpause':
     case 'setstepmul': {

@@ -5,7 +5,7 @@ import { numberOf } from '../runtime/number-texts.ts';
 import { LuaTable } from '../runtime/table.ts';
 
 const HEX_DIGITS = 8;
-/** 2^52 + 2^51: a number plus this one has the number's lowest 32 bits, rounded, as its own. */
+/** 2^52 + 2^51. Adding it to a number leaves the low 32 bits of the rounded number in the low word of the double. */
 const SHIFT = 6755399441055744;
 const float = new Float64Array(1);
 const words = new Int32Array(float.buffer);
@@ -29,7 +29,7 @@ export const bitLibrary = LuaTable.of({
   bnot(value: LuaValue) {
     return ~bits(value, 1, 'bnot', arguments.length);
   },
-  // The arguments after the first one are read from the last one on. That decides which one an error names.
+  // The arguments after the first are read from right to left, which determines the argument that an error reports.
   band(...args: LuaValue[]) {
     const { length } = args;
     let result = bits(args[0], 1, 'band', length);

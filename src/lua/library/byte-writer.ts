@@ -1,32 +1,33 @@
 /**
- * Collects the bytes of a long string: in a buffer of fixed size, and what does not fit there as a string.
+ * A string builder for long results. Bytes accumulate in a fixed-size buffer, which is flushed into a string when it is
+ * full.
  *
- * There is one writer for all libraries: what they write cannot call Lua code, so no other text begins before one is
- * finished.
+ * All libraries share one writer. This is safe because no Lua code runs while they write, so a string is always
+ * finished before the next one starts.
  */
 import { constants } from 'node:buffer';
 import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
 
 export const BUFFER_BYTES = 64 * 1024;
-/** The buffer copies longer texts faster than a loop does. */
+/** Above this length, `Buffer.write` copies a string faster than a loop does. */
 const SHORT = 32;
 
 export const written = {
   bytes: Buffer.alloc(BUFFER_BYTES),
-  /** The number of bytes written so far. */
+  /** The number of bytes in the buffer. */
   used: 0,
-  /** What was written before. */
+  /** The output that has already been flushed from the buffer. */
   text: '',
 };
 
-/** Begins a new text, and drops what was written before. */
+/** Starts a new string and discards any previous output. */
 export function startText(): void {
   written.used = 0;
   written.text = '';
 }
 
-/** Drops what was written, which may be long, after an error. */
+/** Releases the flushed output after an error, because it may be large. */
 export function forgetText(): void {
   written.text = '';
 }
@@ -59,7 +60,10 @@ function addText(text: string): void {
   written.text += text;
 }
 
-/** Makes space for more bytes. Returns the position of the first one. */
+/**
+ * Ensures that the buffer has space for `bytes` more bytes, flushing it if necessary. Returns the write offset. The
+ * caller advances `written.used`.
+ */
 export function reserve(bytes: number): number {
   if (written.used + bytes > BUFFER_BYTES) emptyBuffer();
   return written.used;
@@ -72,7 +76,7 @@ export function writeByte(byte: number): void {
   written.used = start + 1;
 }
 
-/** Appends a latin1 text of any length. */
+/** Appends a latin1 string of any length. */
 export function writeText(text: string): void {
   const { length } = text;
   if (length > BUFFER_BYTES) {

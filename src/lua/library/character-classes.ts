@@ -1,6 +1,6 @@
 /**
- * Sets of bytes for patterns: set[byte] is 1 if the byte belongs to it. Classes are those of C's locale, where bytes
- * from 0x80 on have none.
+ * Byte sets for patterns: set[byte] is 1 if the byte is a member. The character classes follow the C locale, in which
+ * bytes from 0x80 up belong to no class.
  */
 import { spend } from '../runtime/limits.ts';
 export type ByteSet = Uint8Array;
@@ -9,7 +9,7 @@ const PERCENT = 0x25;
 const MINUS = 0x2d;
 const CARET = 0x5e;
 
-/** First and last byte of each range. */
+/** The members of each character class, as pairs of the first and last byte of a range. */
 const RANGES: Readonly<Record<string, string>> = {
   a: 'AZaz',
   c: '\0\x1f\x7f\x7f',
@@ -49,12 +49,12 @@ export function single(byte: number): ByteSet {
   return (singles[byte] ??= new Uint8Array(256).fill(1, byte, byte + 1));
 }
 
-/** Returns what `%x` stands for in a pattern: a class, or the character itself. */
+/** Returns the set that `%` followed by `byte` matches in a pattern: a character class, or the literal character. */
 export function escaped(byte: number): ByteSet {
   return CLASSES.get(String.fromCharCode(byte)) ?? single(byte);
 }
 
-/** A class or a range in brackets visits up to 256 bytes. */
+/** The steps charged per member of a bracket set. Adding a class or a range visits up to 256 bytes. */
 const STEPS_PER_MEMBER = 30;
 
 /** Returns the set between the brackets at `start` and `end` of a pattern. */

@@ -39,7 +39,7 @@ function wrap(...args: LuaValue[]): LuaFunction {
       return coroutine.resume(values);
     } catch (thrown) {
       const { value } = errorOf(thrown);
-      // The error gets the position of this call as well.
+      // As in Lua, prefix a string error with the position of this call.
       throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
     }
   };

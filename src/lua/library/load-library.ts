@@ -1,4 +1,4 @@
-/** The functions load and loadstring, which compile code that a script has made. */
+/** The functions load and loadstring, which compile source code at run time. */
 
 import type { Library } from '../compiler/bindings.ts';
 import { compile } from '../compiler/compile.ts';
@@ -8,15 +8,18 @@ import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { callFromLibrary, LuaError } from '../runtime/lua-errors.ts';
 import { first, type LuaFunction, type LuaResults, type LuaValue } from '../runtime/lua-values.ts';
 
-/** Lua cuts names of chunks to this length, with a final zero. */
+/** Lua truncates chunk names to this length, including the terminating NUL byte (LUA_IDSIZE). */
 const NAME_BYTES = 60;
-/** What stands around the text of a chunk that has no name: [string "…"], with space for dots. */
+/** The bytes that Lua reserves for the wrapper [string "…"] and an ellipsis when it names a chunk after its source. */
 const FRAME_BYTES = 17;
 const DOTS_BYTES = 8;
 /** Compiling a chunk takes 100 µs or more. */
 const CHUNK_STEPS = 20_000;
 
-/** Returns how errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
+/**
+ * Returns the chunk name for error messages: '=name' and '@file' without their prefix, and anything else as [string
+ * "first line..."].
+ */
 function chunkName(given: string): string {
   // The name is a C string, so it ends at a zero byte.
   const name = given.split('\0', 1)[0];
@@ -30,7 +33,7 @@ function chunkName(given: string): string {
   return `[string "${shown}${shown.length < name.length ? '...' : ''}"]`;
 }
 
-/** Returns the functions load and loadstring. `library` is what the loaded code sees. */
+/** Returns the functions load and loadstring. `library` provides the globals of the loaded code. */
 export function loadFunctions(library: Library): Record<'load' | 'loadstring', LuaFunction> {
   const load = (source: string, name: string): LuaResults => {
     spend(CHUNK_STEPS);
@@ -38,7 +41,7 @@ export function loadFunctions(library: Library): Record<'load' | 'loadstring', L
       return compile(source, chunkName(name), library);
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
-      // As in Lua, a lack of memory is a result here.
+      // As in Lua, an out-of-memory error is returned instead of thrown.
       if (error instanceof LuaError) return [undefined, error.value];
       throw error;
     }

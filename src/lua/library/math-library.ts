@@ -1,4 +1,4 @@
-/** The library `math`. Results that JavaScript computes otherwise than C differ in the last bit. */
+/** The library `math`. Where JavaScript and C use different algorithms, results can differ in the last bit. */
 import { checkInt, checkNumber } from '../runtime/arguments.ts';
 import type { LuaFunction, LuaResults, LuaValue } from '../runtime/lua-values.ts';
 import { power } from '../runtime/operators.ts';
@@ -23,7 +23,7 @@ function binary(name: string, compute: (x: number, y: number) => number): LuaFun
   };
 }
 
-// ---- what scripts call most
+// ---- the most frequently called functions
 
 function floor(x: LuaValue): number {
   return Math.floor(typeof x === 'number' ? x : checkNumber(x, 1, 'floor', arguments.length));
@@ -58,7 +58,7 @@ function min(...values: readonly LuaValue[]): number {
 
 // ---- parts of numbers
 
-/** Returns the whole part and the fraction, both with the sign of x. */
+/** Returns the integral and fractional parts, both with the sign of x. */
 function modf(x: LuaValue): LuaResults {
   const value = checkNumber(x, 1, 'modf', arguments.length);
   const isInfinite = Math.abs(value) === Number.POSITIVE_INFINITY;
@@ -73,7 +73,10 @@ const EXPONENT_SHIFT = 20;
 const EXPONENT_OF_HALF = 1022;
 const EXPONENT_RANGE = 0x7ff;
 
-/** Writes x = f · 2^e into `parts`: f from 0.5 to below 1. For 0, infinity and NaN f is x, and e is 0. */
+/**
+ * Decomposes x into f · 2^e with |f| in [0.5, 1), like C's frexp, and stores both in `parts`. For 0, infinity and NaN,
+ * f is x and e is 0.
+ */
 function split(x: number): void {
   double[0] = x;
   let biased = (words[1]! & EXPONENT_MASK) >>> EXPONENT_SHIFT;
@@ -106,7 +109,7 @@ function ldexp(x: LuaValue, exponent: LuaValue): number {
   const greatest = parts.exponent + added;
   if (fraction === 0 || Math.abs(fraction) >= 1 || Number.isNaN(fraction)) return fraction;
   if (greatest > -1000) return fraction * 2 * 2 ** (greatest - 1);
-  // Both factors are exact, also where the result has fewer bits.
+  // Scale in two steps: both factors are exact, so a subnormal result is rounded only once.
   return fraction * 2 ** -60 * 2 ** (Math.max(greatest, -1100) + 60);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The random numbers of Redis's scripts: the generator drand48, whose state has 48 bits. It goes on from script to
- * script, and begins with the same numbers in each process.
+ * The random number generator of Redis scripts: drand48, a linear congruential generator with 48 bits of state. The
+ * state persists between scripts, and every process starts with the same sequence.
  */
 import { badArgument, checkInt } from '../runtime/arguments.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
@@ -57,7 +57,7 @@ export function random(low: LuaValue, high: LuaValue): number {
   }
 }
 
-/** Implements math.randomseed. The seed also holds for later scripts of this thread. */
+/** Implements math.randomseed. The seed also affects later scripts on this thread. */
 export function randomseed(seed: LuaValue): LuaResults {
   seedRandom(checkInt(seed, 1, 'randomseed', arguments.length));
   return NO_RESULTS;

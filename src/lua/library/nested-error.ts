@@ -1,8 +1,8 @@
 import { LuaError } from '../runtime/lua-errors.ts';
 
 /**
- * An error somewhere in nested data. Only the library function itself can make a LuaError of it: from deep inside, the
- * line of Lua that has called it is too many frames away.
+ * An error raised during the recursive traversal of nested data. The top-level library function converts it to a
+ * LuaError, because deep in the recursion the calling Lua frame lies beyond the captured stack trace.
  */
 export class NestedError {
   readonly text: string;
@@ -12,7 +12,7 @@ export class NestedError {
   }
 }
 
-/** Returns what a library function throws for an error that it has caught. */
+/** Converts a NestedError to a LuaError with the caller's position. Returns any other value unchanged. */
 export function withLocation(thrown: unknown): unknown {
   return thrown instanceof NestedError ? new LuaError(thrown.text, 1) : thrown;
 }

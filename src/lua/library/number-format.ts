@@ -2,7 +2,7 @@
 import { exponentialDigits, exponentOfC, fixedDigits, generalDigits } from '../runtime/number-digits.ts';
 import { textOfNotFinite } from '../runtime/number-texts.ts';
 
-/** One item of a format: %-+ #0width.precision and a letter. */
+/** One printf conversion specification: `%`, flags (`-+ #0`), width, precision and a conversion letter. */
 export interface Conversion {
   /** One of c d i o u x X e E f g G q s; others are not valid. */
   letter: string;
@@ -19,7 +19,7 @@ export interface Conversion {
 const MIN_INTEGER = -(2 ** 63);
 const DEFAULT_PRECISION = 6;
 
-/** Pads with spaces to the width of the conversion, on the right for the flag `-`. It never cuts. */
+/** Pads with spaces to the width of the conversion, on the right for the flag `-`. Never truncates. */
 export function padded(conversion: Conversion, text: string): string {
   return conversion.isLeft ? text.padEnd(conversion.width) : text.padStart(conversion.width);
 }
@@ -37,7 +37,7 @@ function signOf(conversion: Conversion, isNegative: boolean): string {
   return conversion.hasPlus ? '+' : conversion.hasSpace ? ' ' : '';
 }
 
-/** Formats %d and %i. What does not fit into 64 bits becomes -2^63. */
+/** Formats %d and %i. A number that does not fit into 64 bits becomes -2^63. */
 export function formatSigned(conversion: Conversion, n: number): string {
   const whole = n >= MIN_INTEGER && n < -MIN_INTEGER ? Math.trunc(n) : MIN_INTEGER;
   return formatInteger(conversion, signOf(conversion, whole < 0), wholeDigits(Math.abs(whole)));
@@ -50,7 +50,7 @@ function wholeDigits(n: number): string {
 /** Applies precision and width to the digits of an integer. `prefix` is a sign or 0x. */
 function formatInteger(conversion: Conversion, prefix: string, digits: string): string {
   const { precision } = conversion;
-  // An explicit precision of 0 shows no zero.
+  // As in C, the value 0 with an explicit precision of 0 produces no digits.
   const shown = precision >= 0 ? (digits === '0' ? '' : digits).padStart(precision, '0') : digits;
   return withPrefix(conversion, prefix, shown, precision < 0);
 }

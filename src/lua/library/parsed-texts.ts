@@ -1,14 +1,15 @@
-/** Remembers what was parsed from short texts: scripts use the same patterns and formats again and again. */
+/** Caches the results of parsing short strings, because scripts use the same patterns and formats repeatedly. */
 import { detachedText } from '../runtime/limits.ts';
 
 const MAX_TEXTS = 500;
-/** Longer ones are parsed each time. */
+/** Longer strings are not cached. */
 const LONGEST_TEXT = 1000;
-/** The texts together may be this long. Each character can become an object of 200 bytes. */
+/** The limit on the total length of the cached strings. Each character can produce an object of 200 bytes. */
 const MAX_TOTAL_LENGTH = 16 * 1024;
 
 /**
- * A cache that is emptied when it is full. Its results are shared between all callers; long texts are parsed each time.
+ * A cache of parse results that is cleared when it is full. All callers share the cached results. Long strings are
+ * parsed on every call.
  */
 export class ParsedTexts<Parsed> {
   private readonly known = new Map<string, Parsed>();

@@ -2,7 +2,7 @@
 import { LuaError } from '../runtime/lua-errors.ts';
 import type { Pattern } from './string-pattern-nodes.ts';
 
-// What a capture is when the match is complete.
+// The kinds of capture: a substring, a position capture `()`, or a capture that the pattern never closes.
 export const TEXT = 0;
 export const POSITION = 1;
 export const UNFINISHED = 2;
@@ -12,8 +12,8 @@ export const captureStarts = new Int32Array(MAX_CAPTURES);
 export const captureEnds = new Int32Array(MAX_CAPTURES);
 
 /**
- * Returns a capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as
- * the first one.
+ * Returns capture number `capture` (from 0) of the latest match, which spans `start` to `end`. If the pattern has no
+ * captures, capture 0 is the whole match.
  */
 export function captureOf(
   pattern: Pattern,
@@ -32,7 +32,7 @@ export function captureOf(
   return captures[capture] === POSITION ? from + 1 : subject.slice(from, captureEnds[capture]);
 }
 
-/** Returns all captures of the latest match, or else the whole match. */
+/** Returns all captures of the latest match, or the whole match if the pattern has no captures. */
 export function capturesOf(pattern: Pattern, subject: string, start: number, end: number): (string | number)[] {
   const values = [captureOf(pattern, subject, 0, start, end)];
   for (let i = 1; i < pattern.captures.length; i++) values.push(captureOf(pattern, subject, i, start, end));

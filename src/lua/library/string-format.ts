@@ -8,14 +8,15 @@ import { ParsedTexts } from './parsed-texts.ts';
 import { convertPieces } from './text-pieces.ts';
 
 /**
- * A part of a format. Lua finds the conversions one by one, so a mistake counts only if everything before it is right.
+ * One segment of a format string: literal text followed by a conversion. Lua parses conversions one at a time, so
+ * `error` is raised only after all earlier conversions have succeeded.
  */
 interface FormatItem {
   /** The literal text before the conversion. */
   text: string;
   /** The conversion, or null at the end of the format. */
   conversion: Conversion | null;
-  /** True if it has neither flags nor width nor precision. */
+  /** True if the conversion has no flags, width or precision. */
   isPlain: boolean;
   mistake: string;
 }
@@ -24,7 +25,10 @@ const CONVERSION = /([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(\d?)/y;
 const MAX_FLAGS = 5;
 const ITEM_BYTES = 150;
 const ITEM_STEPS = 50;
-/** Longer strings are not cut at a zero byte, if there is no precision. */
+/**
+ * As in Lua, %s without a precision copies a string of at least this length whole, instead of truncating it at a NUL
+ * byte.
+ */
 const LONG_TEXT = 100;
 
 const formats = new ParsedTexts(parseFormat);
@@ -80,7 +84,8 @@ function parseItem(format: string, start: number, text: string): FormatItem {
 }
 
 /**
- * Returns the formatted text. Throws LuaError for a wrong conversion, and for a value that is missing or does not fit.
+ * Implements string.format. Throws LuaError for an invalid conversion, a missing argument or an argument of the wrong
+ * type.
  */
 export function format(formatText: LuaValue, ...values: LuaValue[]): string {
   const items = formats.get(checkText(formatText, 1, 'format', arguments.length));
@@ -136,9 +141,9 @@ function formatText(conversion: Conversion, text: string): string {
   return text.length < width ? padded(conversion, text) : text;
 }
 
-/** Formats %c. C's string ends at a zero byte, also when it is the character itself. */
+/** Formats %c. Lua treats the result as a C string, so the character 0 truncates it. */
 function formatCharacter(conversion: Conversion, n: number): string {
-  // A cast to 32 bits gives -2^31 where the number does not fit.
+  // In C, casting an out-of-range number to 32 bits yields -2^31, whose low byte is 0.
   const byte = Math.trunc(n) === (n | 0) ? n & 0xff : 0;
   const text = padded(conversion, String.fromCharCode(byte));
   return byte === 0 ? text.slice(0, text.indexOf('\0')) : text;

@@ -11,12 +11,15 @@ import { matchStart, search } from './string-patterns.ts';
 import { gsub } from './string-replace.ts';
 import { convertPieces } from './text-pieces.ts';
 
-/** What a C function of Lua may have on its stack. */
+/** The maximum number of stack slots that a C function may use in Lua. */
 const MAX_STACK = 8000;
 /** Native code visits this many bytes in one step. */
 const BYTES_PER_STEP = 32;
 const REVERSED_BYTES = 64 * 1024;
-/** V8's search can take the product of both lengths for longer texts, and cannot be interrupted. */
+/**
+ * Longer search strings are not passed to `indexOf`: V8's search can then take time proportional to the product of both
+ * lengths, and cannot be interrupted.
+ */
 const MAX_SEARCHED_BYTES = 250;
 /** Matches one of ^$*+?.([%- before the first zero byte. */
 const SPECIAL = /^[^\0^$*+?.([%-]*[\^$*+?.([%-]/;
@@ -75,7 +78,8 @@ function rep(text: LuaValue, times: LuaValue): string {
 function reverse(text: LuaValue): string {
   const subject = checkText(text, 1, 'reverse', arguments.length);
   let result = '';
-  // Node.js would keep a long string from a buffer outside of the heap, where it is not measured.
+  // Reverse in segments, because Node.js allocates a long string from a Buffer outside the heap, where it is not
+  // measured.
   for (let end = subject.length; end > 0; end -= REVERSED_BYTES) {
     const piece = subject.slice(Math.max(end - REVERSED_BYTES, 0), end);
     spend(piece.length);
@@ -85,7 +89,9 @@ function reverse(text: LuaValue): string {
   return joinedText(result);
 }
 
-/** In C only the ASCII letters have two cases. In JavaScript those of Latin-1 do, too. */
+/**
+ * Detects non-ASCII bytes. C converts the case of ASCII letters only, whereas JavaScript also converts Latin-1 letters.
+ */
 const BEYOND_ASCII = /[\x80-\xff]/;
 
 function lowerPiece(piece: string): string {
@@ -155,7 +161,7 @@ function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   const given = arguments.length;
   const subject = checkText(text, 1, 'gmatch', given);
   const source = checkText(patternText, 2, 'gmatch', given);
-  // There is no anchor here: ^ stands for itself.
+  // gmatch does not support anchoring, so escape a leading ^ to match it literally.
   const pattern = patternOf(source.startsWith('^') ? `%${source}` : source);
   let from = 0;
   return () => {
@@ -168,7 +174,10 @@ function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   };
 }
 
-/** Returns only the signature of bytecode. Redis loads no bytecode, so nothing more can be of use. */
+/**
+ * Implements string.dump by returning only the bytecode signature. Redis does not load bytecode, so a script could not
+ * use the rest.
+ */
 function dump(f: LuaValue): string {
   checkFunction(f, 1, 'dump', arguments.length);
   return '\x1bLuaQ';

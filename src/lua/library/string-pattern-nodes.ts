@@ -1,38 +1,39 @@
-/** A parsed pattern: a chain of nodes. */
+/** The representation of a parsed pattern: a linked list of nodes. */
 import { ANY, type ByteSet } from './character-classes.ts';
 
-// What a node does.
+// Node kinds.
 /** The match is complete. */
 export const END = 0;
 /** Matches one byte of `set`. */
 export const ONE = 1;
 /** Matches the one byte `byte`. */
 export const BYTE = 2;
-/** Matches as many bytes of `set` as possible, at least `min`. */
+/** `*` and `+`: matches as many bytes of `set` as possible, and at least `min`. */
 export const MANY = 3;
-/** Matches as few bytes of `set` as possible. */
+/** `-`: matches as few bytes of `set` as possible. */
 export const FEW = 4;
-/** Matches one byte of `set`, or none. */
+/** `?`: matches one byte of `set`, or none. */
 export const MAYBE = 5;
-/** Capture `capture` begins. */
+/** Starts capture number `capture`. */
 export const OPEN = 6;
-/** Capture `capture` ends. */
+/** Ends capture number `capture`. */
 export const CLOSE = 7;
-/** Matches the same text as capture `capture`. */
+/** `%1` to `%9`: matches the same string as capture number `capture`. */
 export const SAME = 8;
-/** Matches from `byte` to the `lastByte` that belongs to it. */
+/** `%b`: matches from the opening `byte` to the corresponding closing `lastByte`. */
 export const BALANCED = 9;
-/** Matches between a byte outside and one inside of `set`. */
+/** `%f`: matches the position between a byte that is not in `set` and a byte that is. */
 export const FRONTIER = 10;
-/** The subject ends. */
+/** `$`: matches the end of the subject string. */
 export const SUBJECT_END = 11;
-/** Nothing matches. */
+/** Never matches. Used for a back-reference to a position capture. */
 export const NEVER = 12;
-/** The pattern is malformed: `text` says how. */
+/** The pattern is malformed at this point. Reaching the node throws the error message in `text`. */
 export const MISTAKE = 13;
 
 /**
- * One item of a pattern. `kind` says which fields count. The matcher writes to it, so it serves one match at a time.
+ * One item of a pattern. `kind` determines which fields are used. The matcher stores its backtracking state in the
+ * node, so only one match can use the node at a time.
  */
 export class PatternNode {
   readonly kind: number;
@@ -41,18 +42,21 @@ export class PatternNode {
   lastByte = 0;
   min = 0;
   capture = 0;
-  /** What MISTAKE reports, or the character of BYTE. */
+  /** The error message of a MALFORMED node, or the character of a BYTE node. */
   text = '';
   next: PatternNode = this;
-  /** True if giving bytes back cannot help, since none of `set` can follow. */
+  /**
+   * True if backtracking into this repetition cannot help, because the pattern ends after it or the next item matches
+   * no byte of `set`.
+   */
   isFinal = false;
 
-  // The matcher's notes: where it can go back to.
-  /** The node to go back to after this one. */
+  // Backtracking state, written by the matcher.
+  /** The previous choice point, to which the matcher backtracks when this node has no alternative left. */
   earlier: PatternNode | null = null;
-  /** How far this node has come. */
+  /** The subject position from which this node tries its next alternative. */
   position = 0;
-  /** The lowest position that MANY may go back to. */
+  /** The lowest position to which a GREEDY node may backtrack. */
   lowest = 0;
 
   constructor(kind: number, set: ByteSet = ANY) {

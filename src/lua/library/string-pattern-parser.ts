@@ -1,9 +1,9 @@
 /**
- * Patterns of Lua's string library, as a chain of nodes that the matcher (string-patterns.ts) follows.
+ * Parses Lua patterns into a linked list of nodes for the matcher (string-patterns.ts).
  *
- * Lua reads a pattern while it matches, and so finds a mistake only if it comes that far. Here the mistake is a node
- * that throws. On every way to an item all items before it have been passed, so it is known here which captures are
- * open there.
+ * Lua interprets a pattern while matching, so it reports a malformed item only if the match reaches it. To reproduce
+ * this, the parser emits a node that throws. Patterns have no alternation: every path to an item passes through all
+ * earlier items, so the parser can determine which captures are open at each item.
  */
 
 import { allocate, spend } from '../runtime/limits.ts';
@@ -34,7 +34,7 @@ const NODE_STEPS = 100;
 
 const patterns = new ParsedTexts((text) => new PatternParser(text).parse());
 
-/** Returns the parsed pattern, usually from a cache. A mistake in it throws only when a match reaches it. */
+/** Returns the parsed pattern, usually from a cache. A malformed item throws only when a match reaches it. */
 export function patternOf(text: string): Pattern {
   return patterns.get(text);
 }
@@ -45,7 +45,7 @@ class PatternParser {
   private readonly captures: number[] = [];
 
   constructor(text: string) {
-    // C's string ends at a zero byte.
+    // Lua reads the pattern as a C string, so it ends at the first NUL byte.
     const end = text.indexOf('\0');
     this.text = end < 0 ? text : text.slice(0, end);
   }
@@ -130,7 +130,7 @@ class PatternParser {
     return typeof set === 'string' ? mistake(set) : new PatternNode(FRONTIER, set);
   }
 
-  /** Parses one character or set, and how often it may repeat. */
+  /** Parses one character or set, and its optional quantifier. */
   private bytes(): PatternNode {
     const set = this.set();
     if (typeof set === 'string') return mistake(set);
@@ -149,7 +149,10 @@ class PatternParser {
     return node;
   }
 
-  /** Reads what matches one byte. A string says what is wrong. */
+  /**
+   * Parses a single-byte matcher: a literal, `.`, a class or a bracket set. Returns an error message if it is
+   * malformed.
+   */
   private set(): ByteSet | string {
     const { text, at } = this;
     const byte = text.charCodeAt(at);
@@ -161,7 +164,7 @@ class PatternParser {
         if (++this.at > text.length) return "malformed pattern (ends with '%')";
         return escaped(text.charCodeAt(at + 1));
       case '[': {
-        // A bracket that comes first belongs to the set.
+        // A `]` in the first position is a member of the set and does not close it.
         let end = at + (text[at + 1] === '^' ? 2 : 1);
         do {
           if (end >= text.length) return "malformed pattern (missing ']')";
@@ -182,13 +185,13 @@ function mistake(message: string): PatternNode {
   return node;
 }
 
-/** Returns the first item that is not the border of a capture. */
+/** Returns the first node, starting at `node`, that does not open or close a capture. */
 function skipBorders(node: PatternNode): PatternNode {
   while (node.kind === OPEN || node.kind === CLOSE) node = node.next;
   return node;
 }
 
-/** Returns true if the item matches one byte or more. */
+/** Returns true if the item must consume at least one byte of its `set`. */
 function needsByte({ kind, min }: PatternNode): boolean {
   return kind === ONE || kind === BYTE || (kind === MANY && min > 0);
 }
@@ -198,7 +201,10 @@ function firstSetOf(first: PatternNode): ByteSet | null {
   return needsByte(node) && node.set !== ANY ? node.set : null;
 }
 
-/** Marks the repetitions that need no second try because the next item ends them, as in `%d+:`. */
+/**
+ * Marks the greedy repetitions that never need backtracking, because the pattern ends after them or the next item
+ * matches a disjoint set, as in `%d+:`.
+ */
 function markFinal(first: PatternNode): void {
   for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
     if (node.kind !== MANY) continue;

@@ -1,13 +1,12 @@
 /**
- * Finds patterns in strings.
+ * A backtracking matcher for Lua patterns.
  *
- * A match follows the chain of nodes. An item that could also match fewer or more bytes notes this in its node, and
- * where the chain does not go on, the latest such item takes its next chance. Each node can be noted once at most, so
- * neither recursion nor a stack is needed.
+ * The matcher follows the list of nodes. An item that could also match fewer or more bytes records a choice point in
+ * its node. When an item fails, the matcher resumes at the most recent choice point with its next alternative. Each
+ * node has at most one choice point at a time, so neither recursion nor a separate stack is needed.
  *
- * Invariant: no Lua code runs during a match, so the notes and the captures here belong to one match. Callers read what
- * they need before they
- *   call a function of the script.
+ * Invariant: no Lua code runs during a match, so the choice points and captures belong to a single match. Callers must
+ * read the results that they need before they call a function of the script.
  */
 
 import { spend } from '../runtime/limits.ts';
@@ -36,7 +35,7 @@ const STEPS_PER_COUNT = 1000;
 /** Native code visits this many bytes in one step. */
 const BYTES_PER_STEP = 32;
 
-/** Where the match that `search` has found begins. */
+/** The start offset of the most recent match that `search` has found. */
 export let matchStart = 0;
 
 /** Looks for the first match that begins at `from` or later. Returns its end, or -1. */
@@ -72,7 +71,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
   let item = first;
   let at = start;
   let steps = 0;
-  /** The latest item that has another chance. */
+  /** The most recent item that still has an alternative to try. */
   let chance: PatternNode | null = null;
   for (;;) {
     if (++steps > STEPS_PER_COUNT) {
@@ -136,7 +135,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
         continue;
       }
     }
-    // Go back to the latest item that can still match in another way.
+    // The item failed: backtrack to the most recent choice point.
     for (;;) {
       if (chance === null) {
         spend(steps);
@@ -163,7 +162,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
   }
 }
 
-/** Goes on from `at` while `set[byte]` is `bit`. */
+/** Advances from `at` while `set[byte]` equals `bit`, and returns the position at which it stops. */
 function skip(set: ByteSet, bit: 0 | 1, subject: string, at: number): number {
   const { length } = subject;
   while (at < length) {

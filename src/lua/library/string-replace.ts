@@ -11,9 +11,9 @@ import type { Pattern } from './string-pattern-nodes.ts';
 import { patternOf } from './string-pattern-parser.ts';
 import { matchStart, search } from './string-patterns.ts';
 
-/** Bytes that one replacement takes besides its text. */
+/** The memory charged per replacement in addition to its length. */
 const REPLACEMENT_BYTES = 64;
-/** The steps and bytes that each part of a replacement text costs. */
+/** The steps and bytes charged per segment of a replacement string. */
 const PART_STEPS = 10;
 const PART_BYTES = 50;
 const WHOLE_MATCH = -1;
@@ -30,11 +30,11 @@ export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValu
     badArgument(3, 'gsub', 'string/function/table expected');
   }
   const pattern = patternOf(patternSource);
-  /** The replacement where it is the same for all matches. */
+  /** The replacement string if it contains no `%` and is therefore the same for every match, otherwise null. */
   const same = isText && !(replacement as string).includes('%') ? (replacement as string) : null;
   const parts = isText && same === null ? replacementParts(replacement as string) : null;
   let result = '';
-  /** The subject up to here is in the result. */
+  /** The subject has been copied to the result up to this offset. */
   let copied = 0;
   let from = 0;
   let count = 0;
@@ -57,7 +57,10 @@ export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValu
   return [joinedText(result + subject.slice(copied)), count];
 }
 
-/** Pieces of text and numbers of captures. Captures count from 0, and -1 is the whole match. */
+/**
+ * A parsed replacement string: literal segments and capture indexes. Captures are numbered from 0, and -1 is the whole
+ * match.
+ */
 type ReplacementParts = readonly (string | number)[];
 
 function replacementParts(replacement: string): ReplacementParts {
@@ -65,7 +68,7 @@ function replacementParts(replacement: string): ReplacementParts {
   let start = 0;
   for (let mark = replacement.indexOf('%'); mark >= 0; mark = replacement.indexOf('%', start)) {
     if (mark > start) parts.push(replacement.slice(start, mark));
-    // C reads the zero byte after a string that ends with %.
+    // If the replacement ends with %, Lua reads the terminating NUL byte of the C string as the escaped character.
     const escaped = replacement[mark + 1] ?? '\0';
     parts.push(escaped >= '0' && escaped <= '9' ? Number(escaped) - 1 : escaped);
     start = mark + 2;
@@ -90,7 +93,10 @@ function textOfParts(parts: ReplacementParts, pattern: Pattern, subject: string,
   return text;
 }
 
-/** Returns what a table or a function has for the match. */
+/**
+ * Returns the replacement that a table lookup or function call yields for the match. Nil or false keeps the original
+ * match.
+ */
 function replacementOf(
   source: LuaTable | LuaFunction,
   pattern: Pattern,

@@ -1,4 +1,4 @@
-/** Reads the format of struct's functions: options one after the other, and what they change. */
+/** Parses the format strings of the struct library one option at a time, tracking endianness and alignment. */
 import { badArgument } from '../runtime/arguments.ts';
 import { spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
@@ -6,14 +6,17 @@ import { LuaError } from '../runtime/lua-errors.ts';
 const MAX_INT = 2 ** 31 - 1;
 const MAX_INTEGER_BYTES = 32;
 const DEFAULT_ALIGNMENT = 8;
-/** Bytes of the options that have a size of their own. */
+/** The size in bytes of each fixed-size option. */
 const SIZES: Record<string, number> = { b: 1, B: 1, h: 2, H: 2, l: 8, L: 8, T: 8, f: 4, d: 8, x: 1 };
 const INTEGERS = 'bBhHlLTiI';
 
-/** A cursor in one format, which ends at a zero byte. Throws LuaError for an invalid option or size. */
+/** A cursor over one format string, which ends at the first NUL byte. Throws LuaError for an invalid option or size. */
 export class StructFormat {
   option = '';
-  /** The bytes of the option's value. It is 0 if the value decides, or if the option has none. */
+  /**
+   * The size in bytes of the current option's value. It is 0 for a variable-length value and for an option without a
+   * value.
+   */
   size = 0;
   isBigEndian = false;
   private alignment = 1;
@@ -64,14 +67,17 @@ export class StructFormat {
     return this.at === start ? otherwise : n;
   }
 
-  /** Returns the number of bytes between `position` and where the option's value begins. */
+  /** Returns the number of padding bytes needed at `position` to align the current option's value. */
   padding(position: number): number {
     if (this.size === 0 || this.option === 'c') return 0;
     const size = Math.min(this.size, this.alignment);
     return (size - (position & (size - 1))) & (size - 1);
   }
 
-  /** Applies an option that has no value, but changes how the following ones are read. */
+  /**
+   * Applies a control option (endianness or alignment), which has no value and affects the options after it. Throws for
+   * an unknown option.
+   */
   control(): void {
     const { option } = this;
     if (option === ' ') return;

@@ -60,7 +60,7 @@ export const structLibrary = LuaTable.of({
 });
 
 function packAll(format: StructFormat, values: readonly LuaValue[]): void {
-  // There is a nil after the arguments, so none is missing.
+  // The C library pushes a nil after the arguments, so a missing argument is reported as nil instead of "no value".
   const given = values.length + 2;
   let number = 2;
   let position = 0;
@@ -81,7 +81,7 @@ function packAll(format: StructFormat, values: readonly LuaValue[]): void {
     } else if (option === 'x') writeByte(0);
     else if (option === 'c' || option === 's') {
       const packed = checkText(value, number++, 'pack', given);
-      // The original library names the argument after it.
+      // The C library reports the number of the following argument, so use the already incremented `number`.
       if (packed.length < size) badArgument(number, 'pack', 'string too short');
       writeText(size === 0 ? packed : packed.substring(0, size));
       if (size === 0) position += packed.length;
@@ -93,13 +93,13 @@ function packAll(format: StructFormat, values: readonly LuaValue[]): void {
   }
 }
 
-/** Returns the 64-bit integer that C makes of a number on x86-64. */
+/** Converts a number to a 64-bit integer as a C cast does on x86-64. */
 function wholeNumber(n: number): number {
   if (Number.isNaN(n) || n < -MAX_SIGNED) return -MAX_SIGNED;
   return n < 2 * MAX_SIGNED ? Math.trunc(n) : 0;
 }
 
-/** Writes the lowest bytes of an integer; those after the eighth are 0. */
+/** Writes the low `size` bytes of a 64-bit integer. Bytes beyond the eighth are 0. */
 function writeWords(high: number, low: number, size: number, isBigEndian: boolean): void {
   const start = reserve(size);
   for (let i = 0; i < size; i++) {
@@ -109,7 +109,10 @@ function writeWords(high: number, low: number, size: number, isBigEndian: boolea
   written.used = start + size;
 }
 
-/** Returns the values and then the next position. A negative `start` is far beyond the end, as in C. */
+/**
+ * Returns the unpacked values, followed by the next position. A negative `start` is out of range, as it is for C's
+ * unsigned offsets.
+ */
 function unpackAll(format: StructFormat, data: string, start: number, max: number): LuaResults {
   const results: LuaValue[] = [];
   let position = start;
@@ -138,7 +141,7 @@ function unpackAll(format: StructFormat, data: string, start: number, max: numbe
   return results;
 }
 
-/** Removes the last result and returns it as the size of a string. */
+/** Pops the previous result and returns it as the string length for the option `c0`. */
 function sizeBefore(results: LuaValue[], max: number): number {
   const n = numberOf(results.at(-1));
   if (n === undefined) throw new LuaError("format 'c0' needs a previous size", 1);
@@ -148,7 +151,7 @@ function sizeBefore(results: LuaValue[], max: number): number {
   return size;
 }
 
-/** Returns four bytes of an integer from its byte `index` on, counted from the lowest. */
+/** Returns up to four bytes of a packed integer, starting at byte `index`, where 0 is the least significant byte. */
 function wordAt(data: string, start: number, size: number, isBigEndian: boolean, index: number): number {
   let word = 0;
   for (let i = Math.min(index + 4, size) - 1; i >= index; i--) {
@@ -157,13 +160,13 @@ function wordAt(data: string, start: number, size: number, isBigEndian: boolean,
   return word;
 }
 
-/** Reads an integer. Only its lowest 8 bytes count. */
+/** Reads a packed integer. Only its 8 least significant bytes are used. */
 function integerAt(data: string, start: number, size: number, isBigEndian: boolean, isSigned: boolean): number {
   let low = wordAt(data, start, size, isBigEndian, 0);
   let high = wordAt(data, start, size, isBigEndian, 4);
   if (!isSigned) return unsigned(high, low);
-  // An x86-64 shift uses the lowest 6 bits of the count, so integers of more than 8 bytes have their sign somewhere
-  // below.
+  // Sign-extend as the C library does. An x86-64 shift uses only the low 6 bits of the count, so for integers wider
+  // than 8 bytes the position of the sign bit wraps around.
   const sign = (size * 8 - 1) & 63;
   const highMask = sign < 32 ? -1 : -1 << (sign - 32);
   const lowMask = sign < 32 ? -1 << sign : 0;

@@ -47,7 +47,10 @@ function remove(table: LuaValue, position: LuaValue): LuaResults {
   return value;
 }
 
-/** Returns true if the table's sequence is the whole array, so that values can be moved within that. */
+/**
+ * Returns true if the table is writable and its array part has exactly `length` elements, so elements can be shifted
+ * directly in the array.
+ */
 function isPlain(table: LuaTable, length: number): boolean {
   return table.array.length === length && !table.isReadonly;
 }

@@ -1,6 +1,7 @@
 /**
- * Implements table.sort. The order of equal elements shows, and so does each call of the order function: elements are
- * compared and exchanged in the sequence of Lua 5.1, a quicksort with the median of three as pivot.
+ * Implements table.sort with Lua 5.1's algorithm, a median-of-three quicksort. Scripts can observe the order of equal
+ * elements and every call of the comparison function, so elements are compared and swapped in exactly the same sequence
+ * as in Lua.
  */
 import { checkFunction, checkTable } from '../runtime/arguments.ts';
 import { spend } from '../runtime/limits.ts';
@@ -12,7 +13,7 @@ import { setFromLibrary } from './base-library.ts';
 
 type Order = (a: LuaValue, b: LuaValue) => boolean;
 
-/** Compares with the operator <. Its errors have no line if a library function has caused them. */
+/** The default comparison, `<`. As in Lua, its errors have no line prefix, because a library function raises them. */
 function naturalOrder(a: LuaValue, b: LuaValue): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b;
   if (typeof a === 'string' && typeof b === 'string') return a < b;
@@ -32,7 +33,7 @@ function orderOf(f: LuaFunction): Order {
   return (a, b) => isTrue(first(callFromLibrary(f, a, b)));
 }
 
-/** Exchanges two elements, whose values are known. */
+/** Swaps the elements at `i` and `j`, whose values the caller has already read. */
 function exchange(table: LuaTable, i: number, valueAtI: LuaValue, j: number, valueAtJ: LuaValue): void {
   setFromLibrary(table, i, valueAtJ);
   setFromLibrary(table, j, valueAtI);
@@ -43,7 +44,7 @@ function sortBetween(table: LuaTable, low: number, high: number, less: Order): v
     const pivotAt = medianToMiddle(table, low, high, less);
     if (high - low <= 2) return;
     const middle = partition(table, low, high, pivotAt, less);
-    // Only the smaller part is sorted by a recursive call, so that the calls stay shallow.
+    // Recurse only into the smaller partition, to limit the recursion depth.
     if (middle - low < high - middle) {
       sortBetween(table, low, middle - 1, less);
       low = middle + 1;
@@ -72,8 +73,8 @@ function medianToMiddle(table: LuaTable, low: number, high: number, less: Order)
 }
 
 /**
- * Partitions around the pivot. Elements before the returned position are not greater than the one there, and those
- * after it are not less.
+ * Partitions the range around the pivot and returns the pivot's final position. No element before that position is
+ * greater than the pivot, and no element after it is less.
  */
 function partition(table: LuaTable, low: number, high: number, pivotAt: number, less: Order): number {
   const pivot = table.get(pivotAt);
@@ -93,7 +94,10 @@ function partition(table: LuaTable, low: number, high: number, pivotAt: number, 
   return i;
 }
 
-/** Counts an element that is on its side of the pivot already. */
+/**
+ * Charges a step for an element that is already on the correct side of the pivot. Throws if an inconsistent comparison
+ * function has moved the scan out of range.
+ */
 function pass(isInRange: boolean): void {
   spend(1);
   if (!isInRange) throw new LuaError('invalid order function for sorting', 1);

@@ -3,7 +3,7 @@ import { allocateText, joinedText, spend } from '../runtime/limits.ts';
 const PIECE = 4096;
 const STEPS_PER_BYTE = 5;
 
-/** Applies a conversion that looks at each byte alone, piece by piece, so that the script can be ended in between. */
+/** Applies a bytewise conversion to a string in segments, so that the script can be interrupted between them. */
 export function convertPieces(text: string, convert: (piece: string) => string): string {
   if (text.length <= PIECE) return joinedText(convert(text));
   let result = '';

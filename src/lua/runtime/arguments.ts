@@ -3,8 +3,8 @@
  *
  *   sub(text, from) { … checkText(text, 1, 'sub', arguments.length) …
  *
- * `number` counts from 1. `given` is how many arguments the caller has given, for the difference between nil and no
- * value.
+ * `number` is the 1-based position of the argument. `given` is the number of arguments passed, which distinguishes nil
+ * from "no value".
  */
 import { calledAs, LuaError } from './lua-errors.ts';
 import { type LuaFunction, type LuaValue, typeName } from './lua-values.ts';
@@ -12,8 +12,8 @@ import { numberOf, textOfNumber } from './number-texts.ts';
 import { LuaTable } from './table.ts';
 
 /**
- * Throws "bad argument #number to 'name' (reason)". If the source calls the function by another name, that one is
- * shown.
+ * Throws "bad argument #number to 'name' (reason)". If the script calls the function through an alias, the message
+ * shows the alias.
  */
 export function badArgument(number: number, name: string, reason: string): never {
   const call = calledAs();
@@ -43,7 +43,7 @@ export function checkNumber(value: LuaValue, number: number, name: string, given
 }
 
 /**
- * Returns the number without its fraction, as a conversion in C makes it: NaN and what does not fit into 64 bits become
+ * Returns the argument truncated to an integer, as a C cast does: NaN and numbers that do not fit into 64 bits become
  * -2^63.
  */
 export function checkInteger(value: LuaValue, number: number, name: string, given: number): number {
@@ -61,14 +61,14 @@ export function checkFunction(value: LuaValue, number: number, name: string, giv
   return typeof value === 'function' ? value : wrongType(value, number, name, given, 'function');
 }
 
-/** Throws if the argument is missing. Any value is accepted, also nil. */
+/** Throws if the argument is missing. Accepts any value, including nil. */
 export function checkAny(number: number, name: string, given: number): void {
   if (number > given) badArgument(number, name, 'value expected');
 }
 
-/** Returns the argument as a C `int`, which has the low 32 bits of the whole number. */
+/** Returns the argument as a C `int`: the low 32 bits of its integer part. */
 export function checkInt(value: LuaValue, number: number, name: string, given: number): number {
-  // The shortcut gives the same for most numbers, and is much faster.
+  // Fast path for numbers that are already 32-bit integers.
   return typeof value === 'number' && (value | 0) === value ? value : checkInteger(value, number, name, given) | 0;
 }
 

@@ -1,17 +1,17 @@
 /**
- * How far the array of a table should reach. As in Lua, the size is a power of two, but here a quarter of the array
- * must be in use, not half.
+ * Computes the size of a table's array part. As in Lua, the candidate sizes are powers of two, but here only a quarter
+ * of the array must be in use instead of half.
  */
 import type { LuaValue } from './lua-values.ts';
 
 const MAX_SIZE_LOG2 = 26;
 
 /**
- * Returns the last of the integer keys in `hash` that the array should get. `length` is the current length of the
- * array.
+ * Returns the upper bound of the integer keys that should move from `hash` to the array part, or 0 if none should.
+ * `length` is the current length of the array.
  */
 export function lastArrayKey(hash: ReadonlyMap<LuaValue, LuaValue>, length: number): number {
-  // For each power of two, this counts the keys that are up to it and above the one before.
+  // counts[i] is the number of keys in (2^(i - 1), 2^i].
   const counts = new Array<number>(MAX_SIZE_LOG2 + 1).fill(0);
   let largest = 0;
   for (const [key, value] of hash) {

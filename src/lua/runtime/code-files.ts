@@ -1,6 +1,6 @@
 /**
- * Compiled code by the name of its file in JavaScript's stacks: a frame tells the chunk, the line, and what the code
- * notes about the call.
+ * A registry of generated code, keyed by the file name that appears in JavaScript stack traces. It maps a stack frame
+ * to its chunk, its line, and the compiler's annotation of the call.
  */
 import type { LuaFunction } from './lua-values.ts';
 
@@ -18,9 +18,9 @@ export interface SourceLocation {
   line: number;
 }
 
-/** What compiled code notes about a call, in a comment behind its opening bracket. */
+/** Information about a call that the compiler emits as a comment after the call's opening parenthesis. */
 export interface CallNote {
-  /** True if nothing follows the call in its function, so Lua forgets that function when it calls. */
+  /** True for a tail call, for which Lua removes the calling function from its stack. */
   readonly isLast: boolean;
   readonly isMethod: boolean;
   /** The name by which the source calls the function, or '' if there is none. */
@@ -32,7 +32,7 @@ export function newFileName(chunk: string): string {
   return `lua:${++lastFile}:${chunk}`;
 }
 
-/** Keeps the code of a file as long as the chunk's function exists. */
+/** Registers the generated code of a file, and retains it as long as the chunk's main function is alive. */
 export function keepCode(file: string, code: string, main: LuaFunction): void {
   codeOf.set(file, code);
   fileOf.set(main, file);
@@ -40,7 +40,8 @@ export function keepCode(file: string, code: string, main: LuaFunction): void {
 }
 
 /**
- * Forgets the code of a chunk at once. The registry would do it only after a collection and a turn of the event loop.
+ * Releases the generated code of a chunk immediately. The FinalizationRegistry would release it only after a garbage
+ * collection and an event loop turn.
  */
 export function forgetCode(main: LuaFunction): void {
   codeOf.delete(fileOf.get(main) ?? '');
@@ -62,7 +63,7 @@ export function locationOf(frame: NodeJS.CallSite): SourceLocation | null {
   return { chunk: frame.getFileName()!.replace(FILE, ''), line: frame.getLineNumber() ?? 0 };
 }
 
-/** Returns the note about the call that a frame of compiled code is in. */
+/** Returns the annotation of the call that a frame of compiled code is executing. */
 export function noteOf(frame: NodeJS.CallSite): CallNote {
   const line = lineOf(codeOf.get(frame.getFileName()!) ?? '', frame.getLineNumber()!);
   const [, last, method, name] = NOTE.exec(line.slice(frame.getColumnNumber()! - 1)) ?? ['', '', '', ''];
@@ -70,8 +71,8 @@ export function noteOf(frame: NodeJS.CallSite): CallNote {
 }
 
 /**
- * Returns a line of the code; `number` counts from 1. An array of all lines could take eight times the memory of the
- * code.
+ * Returns line `number` (from 1) of the code. Scans instead of splitting, because an array of all lines could take
+ * eight times the memory of the code.
  */
 function lineOf(code: string, number: number): string {
   let start = 0;

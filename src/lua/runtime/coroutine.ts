@@ -1,24 +1,27 @@
 /**
- * Coroutines. In a chunk that uses them, every function is a generator, so that it can stop in the middle of nested
- * calls:
+ * Coroutines. In a chunk that uses them, every function is compiled to a generator, so that execution can be suspended
+ * inside nested calls:
  *
  *   f(x)  ──►  isGenerator(t = begin(f, x)) ? yield* t : t
  *
- * As in Lua 5.1, a function that the library calls (for pcall, sort, gsub, a metamethod) cannot yield.
+ * As in Lua 5.1, a function that the library calls (for pcall, sort, gsub or a metamethod) cannot yield.
  */
 
 import { run, spend } from './limits.ts';
 import { callFromLibrary, LuaError } from './lua-errors.ts';
 import { all, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from './lua-values.ts';
 
-/** Yields arguments of coroutine.yield, and is resumed with its results. */
+/**
+ * A running generator. It yields the arguments of coroutine.yield, and is resumed with the values that coroutine.yield
+ * returns.
+ */
 type Running = Generator<readonly LuaValue[], LuaResults, readonly LuaValue[]>;
 type GeneratorFunction = (...args: LuaValue[]) => Running;
 interface Resumable extends LuaFunction {
   generator?: GeneratorFunction;
 }
 
-/** Stands in for instanceof, because JavaScript has no name for the class of generators. */
+/** A right-hand operand for `instanceof` that matches all generators. JavaScript has no global name for their class. */
 function AnyGenerator(): void {}
 AnyGenerator.prototype = Object.getPrototypeOf(function* () {}).prototype;
 
@@ -29,10 +32,13 @@ export function isGenerator(value: unknown): value is Running {
 
 const STEPS_PER_CALL = 20;
 
-/** Tells a function that yields that nothing can resume it. */
+/** A sentinel resume value that signals to coroutine.yield that yielding is not possible here, so that it throws. */
 const REFUSED: readonly LuaValue[] = Object.freeze([]);
 
-/** Makes a function of Lua from a generator function. Called directly, it runs to its end. */
+/**
+ * Wraps a generator function as a Lua function. When the wrapper is called directly instead of through `begin`, the
+ * generator runs to completion, and any yield raises an error.
+ */
 export function generator(made: GeneratorFunction): LuaFunction {
   const f: Resumable = (...args) => {
     const running = made(...args);
@@ -44,13 +50,13 @@ export function generator(made: GeneratorFunction): LuaFunction {
   return f;
 }
 
-/** Begins a call in a generator. */
+/** Starts a call from inside a generator. Returns a generator if `f` can yield, otherwise the results of `f`. */
 export function begin(f: LuaFunction, ...args: LuaValue[]): LuaResults | Running {
   const { generator } = f as Resumable;
   return generator === undefined ? f(...args) : generator(...args);
 }
 
-/** Returns `f` bound to one more argument before the others. */
+/** Returns `f` with `first` bound as its first argument. The bound function can yield if `f` can. */
 export function withFirst(f: Resumable, first: LuaValue): LuaFunction {
   const bound: Resumable = (...args) => f(first, ...args);
   const { generator } = f;
@@ -66,7 +72,7 @@ function* yieldOnce(...args: readonly LuaValue[]): Running {
 
 export const yieldFunction: LuaFunction = generator(yieldOnce);
 
-/** Returns true for functions of a chunk that uses coroutines, false for those of the library. */
+/** Returns true for functions of a chunk that uses coroutines, and false for library functions. */
 export function canYield(f: LuaValue): f is LuaFunction {
   return typeof f === 'function' && f !== yieldFunction && (f as Resumable).generator !== undefined;
 }
@@ -84,7 +90,7 @@ export class Coroutine {
   private readonly body: GeneratorFunction;
   private running: Running | null = null;
   private outer: Coroutine | null = null;
-  /** The number of nested calls in it. While it runs, `run.depth` counts them. */
+  /** The coroutine's call depth, saved while it is suspended. While it runs, `run.depth` holds the depth. */
   private depth = 0;
 
   /** `body` must be a function for which `canYield` is true. */
@@ -93,12 +99,12 @@ export class Coroutine {
   }
 
   /**
-   * Runs to the next yield or the end. Returns what was yielded or returned; errors of the body pass through, and end
-   * it.
+   * Runs the coroutine until it yields or returns, and returns those values. An error in the body propagates to the
+   * caller and leaves the coroutine dead.
    */
   resume(args: readonly LuaValue[]): readonly LuaValue[] {
     if (this.status !== 'suspended') throw new LuaError(`cannot resume ${this.status} coroutine`);
-    // To go on, JavaScript enters each of the coroutine's calls again.
+    // Charge per nested call, because resuming re-enters every generator in the `yield*` chain.
     spend(this.depth * STEPS_PER_CALL);
     this.outer = Coroutine.current;
     if (this.outer !== null) this.outer.status = 'normal';
@@ -123,7 +129,10 @@ export class Coroutine {
     }
   }
 
-  /** Runs the body up to its next yield. In errors, the library counts as its caller. */
+  /**
+   * Runs the body until its next yield. Error positions treat the library as the body's caller. lua-errors.ts
+   * recognizes this method by name in stack traces.
+   */
   private resumeBody(running: Running, args: readonly LuaValue[]): Step {
     const next = (): Step => {
       run.depth = this.depth;

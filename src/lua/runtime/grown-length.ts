@@ -1,9 +1,10 @@
 /**
- * The length (`#`) of a list with holes that was filled key by key: it depends on how Lua's table has grown. Its array
- * part gets larger only when its hash part is full, and then so large that more than half of it is used.
+ * Computes the length (`#`) that Lua reports for a list with holes that was filled key by key. The result depends on
+ * how Lua's table has grown: the table is rehashed only when its hash part is full, and the array part then gets the
+ * largest size that is more than half used.
  *
- * Lua sometimes uses the slot of a nil in the hash part again, which is not modelled: one in 1,000 lists of more than
- * 13 values gets another of its possible lengths.
+ * Lua sometimes reuses the slot of a nil value in the hash part, which is not modelled. As a result, one in 1,000 lists
+ * of more than 13 values gets a different, but still valid, length.
  */
 import type { LuaValue } from './lua-values.ts';
 
@@ -21,7 +22,7 @@ export function grownLength(values: readonly LuaValue[]): number {
     if (key > arraySize) {
       if (capacity > 0) capacity--;
       else {
-        // The new key counts, even if its value is nil.
+        // Lua's rehash counts the new key even if its value is nil.
         counts[slice]!++;
         const array = arrayPart(counts, total + 1);
         const others = total + 1 - array.used;
@@ -42,7 +43,10 @@ function roundedLog2(n: number): number {
   return 32 - Math.clz32(n - 1);
 }
 
-/** Returns the largest power of 2 so that more than half of the keys up to it are used. */
+/**
+ * Returns the size of the array part, which is the largest power of 2 for which more than half of the slots are used,
+ * and the number of used slots.
+ */
 function arrayPart(counts: readonly number[], total: number): { size: number; used: number } {
   const best = { size: 0, used: 0 };
   let used = 0;
@@ -55,7 +59,9 @@ function arrayPart(counts: readonly number[], total: number): { size: number; us
   return best;
 }
 
-/** Returns a key that has a value and is followed by one without, searching as Lua does. */
+/**
+ * Returns a border (a key with a non-nil value that is followed by a nil), using the same search as Lua's luaH_getn.
+ */
 function border(values: readonly LuaValue[], arraySize: number, hashSize: number): number {
   let low = 0;
   let high = arraySize;

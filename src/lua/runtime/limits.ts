@@ -1,100 +1,118 @@
 /**
- * What a running script may use: time, depth of calls, and memory. Compiled code counts in `run`, which is cheap, and
- * calls a function of this file when a count is used up.
+ * Enforces the limits of a running script: time, call depth and memory. Compiled code updates the counters in `run`
+ * inline, which is cheap, and calls a function in this file when a counter is exhausted. A step is a small unit of
+ * work, roughly one byte or element visited.
  *
- * Invariant 1: nothing that a script can reach runs for longer than about a millisecond without `spend`. Library
- *              functions that loop over strings or tables count, too.
- * Invariant 2: what ends a script (`SCRIPT_ENDED`) passes through pcall: only the engine catches it.
- * Invariant 3: counts only decide when the heap and the stack are measured. A script fails by the measurement, never by
- *              a count (rule "scripts are measured").
- * Invariant 4: a string that was joined from others passes through `joinedText` before a script gets it.
+ * Invariant 1: no code that a script can reach runs for longer than about a millisecond without calling `spend`. This
+ * includes library functions that loop over strings or tables.
+ *
+ * Invariant 2: pcall never catches `SCRIPT_ENDED`, which terminates a script. Only the engine catches it.
+ *
+ * Invariant 3: the counters only determine when the heap and the stack are measured. A script fails because of a
+ * measurement, never because of a counter (rule "scripts are measured").
+ *
+ * Invariant 4: every concatenated string passes through `joinedText` before a script receives it.
  */
 import { constants } from 'node:buffer';
 import { getHeapStatistics } from 'node:v8';
 import { LuaError } from './lua-errors.ts';
 import type { LuaFunction, LuaValue } from './lua-values.ts';
 
-/** The steps between two checks of the clock, which take some 100 µs. */
+/** The number of steps between two clock checks. This many steps take about 100 µs. */
 const STEPS_PER_LOOK = 20_000;
 /** Redis's Lua allows 20,000 nested calls. */
 export const MAX_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
 export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
 /**
- * An operation that counts as one step may read or copy a whole text. Between two checks of the clock it may be this
- * much.
+ * The maximum number of string bytes that a script can process between two clock checks. An operation that counts as
+ * one step may read or copy a whole string, so long strings shorten the interval.
  */
 const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
-/** A script can catch "not enough memory" with pcall. This many times the limit ends the script. */
+/**
+ * A script can catch "not enough memory" with pcall. It is terminated when the heap exceeds the limit by this factor.
+ */
 const MAX_EXCESS = 1.25;
 /**
- * So does a script that catches the error this many times in a row, because each time costs a collection of the whole
- * heap.
+ * A script is also terminated after it catches "not enough memory" this many times in a row, because each failure costs
+ * a full garbage collection.
  */
 const MAX_FAILED_COLLECTIONS = 3;
 /**
- * A script can always get this part of the limit for itself. And a collection must leave as much free, because
- * otherwise a script just below the limit would do nothing but collect garbage.
+ * The fraction of the heap limit that a script can always allocate, regardless of other heap usage. A garbage
+ * collection must also leave this fraction free, because otherwise a script just below the limit would collect garbage
+ * continuously.
  */
 const MARGIN_SHARE = 1 / 8;
-/** Joined strings up to this length need no attention: their parts take nearly as much memory as the copy does. */
+/**
+ * Concatenated strings up to this length are not charged, because their fragments already take nearly as much memory as
+ * the flattened copy.
+ */
 const MAX_UNCOUNTED_TEXT = 256;
-/** Lists up to this length are within the stack that a nested call is assumed to need. */
+/**
+ * Value lists up to this length are not charged, because they fit into the stack space assumed for each nested call.
+ */
 const MAX_UNCOUNTED_VALUES = 16;
 const VALUE_BYTES = 8;
-/** V8 ends the process when an array grows beyond about twice this length. */
+/** V8 aborts the process when an array grows beyond about twice this length. */
 const MAX_ARRAY_LENGTH = 2 ** 26;
 
-/** Thrown to end a script from outside. No Lua code can catch it. */
+/** Thrown to terminate a script from outside. Lua code cannot catch it. */
 export const SCRIPT_ENDED = { toString: () => 'the script was ended' };
 
 function always(): boolean {
   return true;
 }
 
-/** Counters of the running script. Each thread runs one at a time. */
+/**
+ * The counters of the running script. Each thread runs one script at a time. Generated code accesses `steps` and
+ * `depth` by name.
+ */
 export const run = {
-  /** The steps until the next check of the clock. */
+  /** The steps remaining until the next clock check. */
   steps: STEPS_PER_LOOK,
-  /** The steps between two checks. They are fewer when the script has long texts. */
+  /** The interval between clock checks, in steps. It is reduced when the script has long strings. */
   stepsPerLook: STEPS_PER_LOOK,
   /** The number of nested calls. */
   depth: 0,
-  /** The nested calls of the code that has resumed the running coroutine. `depth` has the coroutine's own. */
+  /** The call depth of the code that resumed the running coroutine. `depth` counts only the coroutine's own calls. */
   below: 0,
-  /** The number of nested functions that the library has called. */
+  /** The number of nested calls from the library or from operators into Lua functions. */
   nested: 0,
-  /** The number of calls of pcall and the like around the running code. */
+  /** The number of enclosing protected calls: pcall, xpcall and coroutine.resume. */
   guards: 0,
-  /** The function that the library has called last. */
+  /** The function that was most recently called through `callFromLibrary`. */
   calledByLibrary: null as LuaFunction | null,
   /** Bytes that may be allocated until the heap is measured. */
   bytes: BYTES_PER_MEASUREMENT,
-  /** True if `bytes` has been used up at least once. */
+  /** True if the heap has been measured at least once during this script. */
   hasMeasured: false,
-  /** Returns false if the script must end. It is called about every 100 µs. */
+  /** Returns false if the script must be terminated. Called about every 100 µs. */
   mayGoOn: always,
   /** The heap must stay below this many bytes. */
   maxHeapBytes: Number.POSITIVE_INFINITY,
-  /** The lowest measurement of the heap during this script. What is above it is the script's own. */
+  /** The lowest heap size measured during this script. Any usage above it is attributed to the script. */
   minHeapBytes: Number.POSITIVE_INFINITY,
-  /** Collections in a row after which an allocation still did not fit. */
+  /** The number of consecutive garbage collections after which an allocation still did not fit. */
   failedCollections: 0,
   /**
    * Collects garbage. The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true.
    */
   collectGarbage: (_isEnough: () => boolean): void => {},
-  /** Bytes of joined strings that may still be left as references to their parts. */
+  /** The remaining budget, in bytes, of concatenated strings that `joinedText` may leave unflattened. */
   lazyBytes: 0,
-  /** Values of long lists that may have been put on the stack since it was last measured. */
+  /** The number of values from long lists that may have been pushed on the stack since it was last measured. */
   spreadValues: 0,
-  /** True while the script waits for the server. What is thrown there is not a Lua error: data may be half changed. */
+  /**
+   * True while the server executes a command for the script. An exception thrown there is not a Lua error, because the
+   * data may be partially modified.
+   */
   isInServer: false,
-  /** `joinedText` stores a character here, so that V8 cannot leave out the read. */
+  /** `joinedText` stores a character here, so that V8 cannot optimize away the read that flattens the string. */
   lastCharacter: 0,
 };
 
-/** Resets the counters. It is called before a script starts, and again after its end, then without `mayGoOn`. */
+/** Resets the counters. Called before a script starts, and again without an argument after the script has finished. */
 export function resetLimits(mayGoOn = always): void {
   run.mayGoOn = mayGoOn;
   run.steps = run.stepsPerLook = STEPS_PER_LOOK;
@@ -109,21 +127,27 @@ export function resetLimits(mayGoOn = always): void {
   run.below = 0;
   run.nested = 0;
   run.guards = 0;
-  // It holds the variables of the last script.
+  // Drop the reference, because the closure would retain the previous script's variables.
   run.calledByLibrary = null;
 }
 
-/** Stops the checks of the clock, so that the script cannot be ended from outside any more. */
+/** Disables the clock checks, so that the running script can no longer be terminated from outside. */
 export function stopLooking(): void {
   run.mayGoOn = always;
 }
 
-/** Counts steps of a library function: about one for each byte or element that it visits. */
+/**
+ * Charges steps for the work of a library function, about one per byte or element visited. Throws SCRIPT_ENDED if the
+ * script must be terminated.
+ */
 export function spend(steps: number): void {
   if ((run.steps -= steps) < 0) look();
 }
 
-/** Throws SCRIPT_ENDED if the script must end. Compiled code calls this when its steps are used up. */
+/**
+ * The periodic clock check: refills the step counter, and throws SCRIPT_ENDED if the script must be terminated.
+ * Compiled code calls this by name when its steps are exhausted.
+ */
 export function look(): void {
   run.steps = run.stepsPerLook;
   if (!run.mayGoOn()) throw SCRIPT_ENDED;
@@ -131,19 +155,19 @@ export function look(): void {
 
 /** Throws "stack overflow". Compiled code calls this when its calls are nested too deeply. */
 export function overflow(): never {
-  // The function that has just begun does not count: its caller is on the line of the call.
+  // Skip the function that was just entered, so that the error reports the line of the call in its caller.
   throw new LuaError('stack overflow', 2, 1);
 }
 
-/** So few nested calls take less than 3 MB of stack, not counting long lists of values. */
+/** Up to this many nested calls take less than 3 MB of stack, not counting long value lists. */
 const SHALLOW = 250;
-/** So many values take at most 4 MB of stack: a call can pass them through four functions. */
+/** This many values take at most 4 MB of stack, given that a call can pass them through four functions. */
 const MAX_SPREAD_VALUES = 128 * 1024;
-/** These values take a quarter of a megabyte of stack when they are passed as arguments. A command needs less. */
+/** The arguments of one stack probe. Passing them takes 256 KiB of stack, which is more than a command needs. */
 const CAPACITY: readonly undefined[] = new Array(32_768).fill(undefined);
 /**
- * This many times CAPACITY is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as
- * much at its start.
+ * This many probes need enough stack for SHALLOW calls, MAX_SPREAD_VALUES values and a command. A thread starts with
+ * four times as much stack.
  */
 const AMPLE_CAPACITIES = 32;
 const STEPS_PER_CAPACITY = 5000;
@@ -155,7 +179,7 @@ function takeCapacity(): void {
   if (capacitiesLeft-- > 0) Reflect.apply(takeCapacity, undefined, CAPACITY);
 }
 
-/** Measures the stack by filling it. */
+/** Returns true if `count` nested probes fit on the stack. It recurses and catches the stack overflow. */
 function hasCapacities(count: number): boolean {
   capacitiesLeft = count;
   try {
@@ -167,8 +191,8 @@ function hasCapacities(count: number): boolean {
 }
 
 /**
- * Returns true if there is enough stack for a command of the server. An overflow inside of a command would leave data
- * half changed.
+ * Returns true if enough stack remains to execute a server command. A stack overflow inside a command would leave the
+ * data partially modified.
  */
 export function hasCapacity(): boolean {
   if (run.depth + run.below > SHALLOW) return hasCapacities(1);
@@ -178,29 +202,39 @@ export function hasCapacity(): boolean {
   return true;
 }
 
-/** Counts a list of any length that is about to become arguments, results or elements of a table. Returns the list. */
+/**
+ * Charges steps, memory and stack for a value list of arbitrary length that is about to become arguments, results or
+ * table elements. Returns the list.
+ */
 export function counted(values: readonly LuaValue[]): readonly LuaValue[] {
   const { length } = values;
   if (length <= MAX_UNCOUNTED_VALUES) return values;
   checkArrayLength(length);
   spend(length >> 3);
   allocate(length * VALUE_BYTES);
-  // A call of `look` may measure the stack, and the values are not on it yet.
+  // Add the values last: `spend` can call `look`, which may measure the stack and reset this counter before the values
+  // are on the stack.
   run.spreadValues += length;
   return values;
 }
 
-/** Throws "not enough memory" before an array becomes longer than V8 can bear. */
+/** Throws "not enough memory" before an array exceeds the length that V8 supports. */
 export function checkArrayLength(length: number): void {
   if (length > MAX_ARRAY_LENGTH) throw new LuaError('not enough memory', 0);
 }
 
-/** Counts bytes that a script has allocated, or is about to. */
+/**
+ * Charges bytes that the script has allocated or is about to allocate. Periodically measures the heap, and throws "not
+ * enough memory" if it is over the limit.
+ */
 export function allocate(bytes: number): void {
   if ((run.bytes -= bytes) < 0) measure(bytes);
 }
 
-/** Counts a string of `length` bytes before it is made, or only the `added` bytes that did not exist before. */
+/**
+ * Charges a string of `length` bytes before it is created. If the string extends an existing one, only the `added`
+ * bytes are charged.
+ */
 export function allocateText(length: number, added = length): void {
   if (length > constants.MAX_STRING_LENGTH) throw new LuaError('not enough memory', 0);
   recordText(length);
@@ -208,9 +242,9 @@ export function allocateText(length: number, added = length): void {
 }
 
 /**
- * Counts a string that was made with + or `repeat`, and returns it. V8 keeps such a string as references to its parts,
- * and copies them when it is first read. No measurement would see that memory coming, so beyond `run.lazyBytes` the
- * string is read at once.
+ * Charges a string that was built with + or `repeat`, and returns it. V8 represents such a string as a rope and
+ * flattens it on the first read. No heap measurement would anticipate that allocation, so once `run.lazyBytes` is
+ * exhausted, the string is flattened immediately.
  */
 export function joinedText(text: string): string {
   const { length } = text;
@@ -222,13 +256,14 @@ export function joinedText(text: string): string {
 }
 
 /**
- * Returns a copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive.
+ * Returns an independent copy of a short string, for values that outlive a script. In V8, a slice of a long string
+ * keeps the whole string alive.
  */
 export function detachedText(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
 
-/** Notes that the script has a text of this length. With long texts, the clock is checked after fewer steps. */
+/** Records that the script has a string of this length. Long strings shorten the interval between clock checks. */
 function recordText(length: number): void {
   if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
   run.stepsPerLook = Math.floor(TEXT_BYTES_PER_LOOK / length);
@@ -243,27 +278,28 @@ function measure(bytes: number): void {
     return;
   }
   if (bytes < run.maxHeapBytes) run.failedCollections++;
-  // This makes sure that the next allocation is measured again.
+  // Force another measurement at the next allocation.
   run.bytes = 0;
   throw new LuaError('not enough memory', 0);
 }
 
 /**
- * Returns true if the script must end because of its memory: it has caught "not enough memory", or takes memory that
- * nothing counts.
+ * Returns true if the script must be terminated because of its memory usage: it keeps catching "not enough memory", or
+ * it has exceeded the limit by MAX_EXCESS with memory that is not charged.
  */
 export function isHeapFull(): boolean {
   return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.maxHeapBytes * MAX_EXCESS, 0);
 }
 
 /**
- * Returns true if `bytes` more would take the heap over `limit`. Garbage is collected before a script suffers from it.
+ * Returns true if allocating `bytes` more would exceed `limit`. Collects garbage first, so that a script does not fail
+ * because of garbage.
  */
 function isOverHeap(limit: number, bytes: number): boolean {
   const margin = limit * MARGIN_SHARE;
   const used = heapBytes();
   run.minHeapBytes = Math.min(run.minHeapBytes, used);
-  // What other clients keep on the heap must not stop a script that needs little.
+  // Always allow the margin, so that the heap usage of other clients cannot fail a script that needs little memory.
   if (used + bytes <= Math.max(limit, run.minHeapBytes + margin)) return false;
   const isEnough = (): boolean => {
     const left = heapBytes();
@@ -271,14 +307,14 @@ function isOverHeap(limit: number, bytes: number): boolean {
     return left + bytes <= Math.max(limit - margin, run.minHeapBytes + margin / 2);
   };
   if (bytes < limit) run.collectGarbage(isEnough);
-  // A collection takes long, so the next step checks the clock.
+  // A garbage collection is slow, so check the clock at the next step.
   run.steps = 0;
   return !isEnough();
 }
 
 /**
- * Returns the used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other
- * clients.
+ * Returns the used size of this thread's heap, including garbage. Buffers are excluded, because most of them belong to
+ * other clients.
  */
 export function heapBytes(): number {
   return getHeapStatistics().used_heap_size;

@@ -1,42 +1,48 @@
 /**
- * Errors of Lua code, and where they happened.
+ * Lua errors and their source positions.
  *
- * Compiled code has the lines of its Lua source, so the stack of JavaScript tells the line (code-files.ts). Functions
- * of the library that call a function of the script do it through `callFromLibrary`: that frame is one level of Lua's
- * stack without a line.
+ * Compiled code has the same line numbers as its Lua source, so the position is read from a JavaScript stack trace
+ * (code-files.ts). Library functions call script functions through `callFromLibrary`, whose frame represents one level
+ * of Lua's stack that has no line.
  */
 import { type CallNote, isCompiled, locationOf, noteOf, type SourceLocation } from './code-files.ts';
 import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 
 const LIBRARY_CALL = 'callFromLibrary';
-/** What is below this function belongs to another coroutine (coroutine.ts). */
+/**
+ * The name of the method that resumes a coroutine (coroutine.ts). Frames below it belong to the code that resumed the
+ * coroutine.
+ */
 const COROUTINE_START = 'resumeBody';
-/** This many frames are enough for `error('text')`, which should be fast: each frame costs half a microsecond. */
+/**
+ * The size of the first, short stack capture. It suffices for `error('text')`, which should be fast: each frame costs
+ * half a microsecond.
+ */
 const FEW_FRAMES = 4;
-/** Deeper frames are of no interest. */
+/** The maximum number of stack frames that are captured. */
 const MAX_FRAMES = 30;
-/** Reading a stack takes some 50 µs. */
+/** The steps charged for capturing and reading a stack trace, which takes about 50 µs. */
 const STEPS_PER_STACK = 10_000;
 
-/** What JavaScript has captured a stack into. */
+/** The target object of `Error.captureStackTrace`. */
 type Trace = { stack?: unknown };
 
 /** An error that Lua code can catch with pcall. */
 export class LuaError {
-  /** Mostly a string; `error` takes any value. */
+  /** The error value. Usually a string, but `error` accepts any value. */
   readonly value: LuaValue;
   /**
-   * Holds the stack. It is null inside of pcall, where nobody asks for the position: capturing it takes 20 times as
-   * long as a throw and catch.
+   * The captured stack. It is null inside a protected call, where the position is never needed, because capturing takes
+   * 20 times as long as a throw and catch.
    */
   private readonly trace: Trace | null;
-  /** The number of innermost functions that had not begun. They do not count for the error's position. */
+  /** The number of innermost functions that `location` skips, because their bodies had not started. */
   private readonly skipped: number;
 
   /**
-   * `level` is as in Lua's `error`. With 1, the text begins with the line that called the library function. With 2, it
-   * begins with the line that called that function. With 0, the text stays as it is.
+   * `level` selects the position prefix of a string message, as in Lua's `error`: 0 for no prefix, 1 for the line that
+   * called the library function, and 2 for the line that called the function containing that line.
    */
   constructor(value: LuaValue, level = 0, skipped = 0) {
     this.skipped = skipped;
@@ -44,7 +50,10 @@ export class LuaError {
     this.value = typeof value === 'string' && level > 0 ? joinedText(where(level) + value) : value;
   }
 
-  /** The position where it was thrown. It is null if no Lua code was running, or if pcall has caught it. */
+  /**
+   * The position at which the error was thrown. Null if no Lua code was running, or if it was thrown inside a protected
+   * call.
+   */
   get location(): SourceLocation | null {
     if (this.trace === null) return null;
     const known = locations(this.trace).filter((location) => location !== null);
@@ -53,21 +62,21 @@ export class LuaError {
 }
 
 /**
- * Returns 'chunk:line: ' of the caller at `level`, or '' if that has no line. Level 1 is the caller of the running
- * library function.
+ * Returns the prefix 'chunk:line: ' for the caller at `level`, or '' if that caller has no line, like luaL_where. Level
+ * 1 is the caller of the running library function.
  */
 export function where(level: number): string {
   return prefix(caller(level));
 }
 
-/** Returns the line of the innermost Lua code, or 0 if none runs. */
+/** Returns the current line of the innermost Lua function, or 0 if no Lua code is running. */
 export function runningLine(): number {
   return locations(stack(MAX_FRAMES, runningLine)).find((location) => location !== null)?.line ?? 0;
 }
 
 /**
- * Returns how the running library function was called, or null if the library (pcall, for example) called it, so that
- * it has no name.
+ * Returns the name by which the running library function was called, and whether it was called as a method. Returns
+ * null if another library function, such as pcall, called it, because it then has no name.
  */
 export function calledAs(): Pick<CallNote, 'name' | 'isMethod'> | null {
   const frame = levels(1, calledAs)[0];
@@ -90,7 +99,8 @@ function caller(level: number): SourceLocation | null | undefined {
 }
 
 /**
- * Returns the frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more.
+ * Returns the frames below the function `top` that represent levels of Lua's stack. Captures a longer trace if a short
+ * one contains fewer than `count` levels.
  */
 function levels(count: number, top: unknown): NodeJS.CallSite[] {
   spend(STEPS_PER_STACK);
@@ -104,7 +114,7 @@ function ownLevels(frames: readonly NodeJS.CallSite[]): NodeJS.CallSite[] {
   return (end < 0 ? frames : frames.slice(0, end)).filter(isLevel);
 }
 
-/** Returns an object that holds the innermost frames below those of `top`. */
+/** Captures up to `frames` stack frames, starting with the caller of the function `top`. */
 function stack(frames: number, top: unknown): Trace {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = frames;
@@ -116,7 +126,7 @@ function stack(frames: number, top: unknown): Trace {
 
 const keepFrames = (_: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
 
-/** Returns true for a function of Lua code, or a library function that has called one. */
+/** Returns true if a frame is a level of Lua's stack: compiled Lua code, or a call from the library into Lua code. */
 function isLevel(frame: NodeJS.CallSite): boolean {
   return isCompiled(frame) || frame.getFunctionName() === LIBRARY_CALL;
 }
@@ -125,7 +135,7 @@ function framesOf(trace: Trace): NodeJS.CallSite[] {
   const { prepareStackTrace } = Error;
   Error.prepareStackTrace = keepFrames;
   try {
-    // The stack is missing where it is too full to be described.
+    // The frames are unavailable if the stack was too full to prepare the trace.
     return Array.isArray(trace.stack) ? trace.stack : [];
   } finally {
     Error.prepareStackTrace = prepareStackTrace;
@@ -137,24 +147,27 @@ function locations(trace: Trace): (SourceLocation | null)[] {
   return framesOf(trace).filter(isLevel).map(locationOf);
 }
 
-/** Stack that a call by the library needs, in units of `run.depth`. */
+/** The stack cost of a call from the library, in units of `run.depth`. */
 const CALL_DEPTH = 3;
-/** The max number of nested calls by the library, as in Lua. */
+/** The maximum number of nested calls from the library, as in Lua. */
 const MAX_NESTED = 198;
 
 /** The `this` of a function that pcall has called directly. */
 export const PROTECTED = Symbol('protected');
 
 /**
- * Throws an error, or returns it if pcall is the caller: `return raise(this, error)`. Pcall takes a returned error like
- * a thrown one, and throwing takes a microsecond.
+ * Throws an error, or returns it if pcall is the direct caller. Use it as `return raise(this, error)`. Pcall treats a
+ * returned LuaError like a thrown one, which saves the microsecond that a throw costs.
  */
 export function raise(receiver: unknown, error: LuaError): LuaResults {
   if (receiver !== PROTECTED) throw error;
   return error as unknown as LuaValue;
 }
 
-/** Calls a function of the script from the library, and passes `this` on. */
+/**
+ * Calls a script function from the library, forwarding `this`. This file recognizes the frame by its function name
+ * (LIBRARY_CALL).
+ */
 export function callFromLibrary(this: unknown, f: LuaFunction, ...args: readonly LuaValue[]): LuaResults {
   const { depth, nested } = run;
   if (nested === MAX_NESTED) throw new LuaError('C stack overflow');
@@ -167,7 +180,7 @@ export function callFromLibrary(this: unknown, f: LuaFunction, ...args: readonly
   return results;
 }
 
-/** Calls a metamethod for an operator. For errors in it, the code with the operator is its caller. */
+/** Calls a metamethod for an operator. Error positions treat the code that contains the operator as the caller. */
 export function callMetamethod(f: LuaFunction, ...args: readonly LuaValue[]): LuaResults {
   const { depth, nested } = run;
   if (nested === MAX_NESTED) throw new LuaError('C stack overflow', 1);

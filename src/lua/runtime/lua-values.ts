@@ -1,18 +1,18 @@
 /**
- * Lua values are JavaScript values:
+ * Lua values are represented by JavaScript values:
  *
  *   nil        undefined                       table      LuaTable
  *   boolean    boolean                         function   function
  *   number     number                          thread     Coroutine
  *   string     string, one character per byte  userdata   LightUserdata
  *
- * A function returns one value as it is, and any other number of values as an array: no Lua value is an array. Arrays
- * of results and of variable arguments are shared, so nobody changes them.
+ * A function returns a single result as a bare value, and any other number of results as an array. This is unambiguous
+ * because no Lua value is an array. Arrays of results and of varargs are shared and must not be modified.
  */
 import type { Coroutine } from './coroutine.ts';
 import { LuaTable } from './table.ts';
 
-/** The only kind of userdata that scripts of Redis see: cjson.null. */
+/** The only kind of userdata that Redis scripts can encounter: cjson.null. */
 export class LightUserdata {
   readonly address: number;
 
@@ -25,7 +25,7 @@ export type LuaFunction = (...args: LuaValue[]) => LuaResults;
 export type LuaValue = undefined | boolean | number | string | LuaTable | LuaFunction | Coroutine | LightUserdata;
 export type LuaResults = LuaValue | readonly LuaValue[];
 
-/** What a function returns that has no results. */
+/** The return value of a function that has no results. */
 export const NO_RESULTS: readonly LuaValue[] = Object.freeze([]);
 
 /** Returns the first result, or nil. */
@@ -38,7 +38,7 @@ export function all(results: LuaResults): readonly LuaValue[] {
   return Array.isArray(results) ? results : [results as LuaValue];
 }
 
-/** Returns Lua's truth of a value: only nil and false are false. */
+/** Returns true if a value is truthy in Lua, where only nil and false are falsy. */
 export function isTrue(value: LuaValue): boolean {
   return value !== undefined && value !== false;
 }

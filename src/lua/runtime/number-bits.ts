@@ -1,13 +1,15 @@
 /**
- * Numbers as cmsgpack and struct store them. `words` are the lowest 32 bits and the highest of a double, or, the first
- * one, a float: the processors that Node.js runs on are all little-endian.
+ * Converts numbers to and from their binary representations, for cmsgpack and struct. `words[0]` holds the low 32 bits
+ * of a double (or a whole float) and `words[1]` the high 32 bits, which assumes a little-endian processor.
  */
 const words = new Uint32Array(2);
 const double = new Float64Array(words.buffer);
 const float = new Float32Array(words.buffer);
 
 const HALF = 2 ** 32;
-/** JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives a negative one. */
+/**
+ * JavaScript does not expose the sign of NaN. Use a negative NaN, which is what invalid operations produce on x86-64.
+ */
 const NAN_HIGH = 0xfff80000;
 const NAN_FLOAT = 0xffc00000;
 
@@ -55,12 +57,12 @@ export function unsigned(high: number, low: number): number {
   return (high >>> 0) * HALF + (low >>> 0);
 }
 
-/** Returns the higher half of an integer. Negative ones are two's complements. */
+/** Returns the high 32 bits of a 64-bit integer, in two's complement. */
 export function integerHigh(n: number): number {
   return Math.floor(n / HALF) >>> 0;
 }
 
-/** Returns the lower half of an integer. */
+/** Returns the low 32 bits of a 64-bit integer. */
 export function integerLow(n: number): number {
   return n >>> 0;
 }

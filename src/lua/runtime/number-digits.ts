@@ -1,8 +1,9 @@
 /**
- * Decimal digits of numbers as C's printf rounds them: the exact binary value, half to even.
+ * Formats decimal digits as C's printf does: rounds the exact binary value half to even.
  *
- * JavaScript's toFixed and toExponential are exact, too, but round ties up: (2.5).toFixed(0) is "3". So what may be a
- * tie, and what they do not cover, is computed with BigInt here. All numbers are finite and not negative.
+ * JavaScript's toFixed and toExponential are also exact, but round ties up: (2.5).toFixed(0) is "3". Possible ties, and
+ * numbers outside the range of those methods, are therefore computed with BigInt. All inputs must be finite and
+ * non-negative.
  */
 
 const bits = new BigUint64Array(1);
@@ -11,7 +12,7 @@ const MANTISSA_BITS = 52n;
 /** toFixed writes larger numbers with an exponent. */
 const MAX_FIXED = 1e21;
 
-/** Returns n / 10^-places, rounded half to even. */
+/** Returns n · 10^places, rounded half to even. */
 function steps(n: number, places: number): bigint {
   float[0] = n;
   const biased = bits[0]! >> MANTISSA_BITS;
@@ -29,7 +30,7 @@ function steps(n: number, places: number): bigint {
 
 /** Formats like `%.{places}f`. */
 export function fixedDigits(n: number, places: number): string {
-  // A tie at this decimal place is an odd number of steps of 2^-(places + 1).
+  // A tie at this decimal place is an odd multiple of 2^-(places + 1). For any other number, toFixed rounds like C.
   if (n < MAX_FIXED && !Number.isInteger(n * 2 ** (places + 1))) return n.toFixed(places);
   if (Number.isInteger(n)) {
     const whole = n < Number.MAX_SAFE_INTEGER ? `${n}` : `${BigInt(n)}`;
@@ -44,9 +45,9 @@ export function exponentialDigits(n: number, places: number): string {
   const text = n.toExponential(places);
   if (n === 0) return text;
   const rounded = Number(text.slice(text.indexOf('e') + 1));
-  // A tie is a multiple of half a step, and so of a power of 2.
+  // A tie is a multiple of half a unit in the last decimal place, and therefore of the power of 2 tested here.
   if (!Number.isInteger(n * 2 ** (places + 2 - rounded))) return text;
-  // With 20 places, a number never rounds up to the next power of 10.
+  // Determine the unrounded exponent: with 20 places, a number never rounds up to the next power of 10.
   const exact = n.toExponential(20);
   let exponent = Number(exact.slice(exact.indexOf('e') + 1));
   const digits = `${steps(n, places - exponent)}`;

@@ -1,50 +1,55 @@
-/** Conversions between numbers and text, exactly as C's printf and strtod make them for Lua. */
+/** Conversions between numbers and strings, with exactly the results that Lua gets from C's printf and strtod. */
 import { formatDouble } from '../../resp/numbers.ts';
 import { spend } from './limits.ts';
 import type { LuaValue } from './lua-values.ts';
 import { generalDigits } from './number-digits.ts';
 
-/** From here on %.14g writes an exponent. */
+/** From this magnitude on, %.14g uses exponential notation. */
 const MIN_EXPONENTIAL = 1e14;
-/** Text that is longer counts as steps. */
+/** Parsing a string longer than this is charged as steps. */
 const FREE_LENGTH = 100;
 const DECIMAL = /^[ \t-\r]*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[ \t-\r]*$/;
 const HEXADECIMAL =
   /^[ \t-\r]*([+-]?)0[xX](?:([\da-fA-F]+)(?:\.([\da-fA-F]*))?|\.([\da-fA-F]+))(?:[pP]([+-]?\d+))?[ \t-\r]*$/;
 const NOT_FINITE = /^[ \t-\r]*([+-]?)(?:(inf(?:inity)?)|nan(?:\(\w*\))?)[ \t-\r]*$/i;
 const INTEGER = /^[ \t-\r]*([+-]?)([\da-zA-Z]+)[ \t-\r]*$/;
-/** Beyond this many hexadecimal digits it only matters whether one is not 0. A BigInt has a limit. */
+/**
+ * Beyond this many hexadecimal digits, rounding depends only on whether any further digit is nonzero. Truncating keeps
+ * the BigInt within its size limit.
+ */
 const EXACT_DIGITS = 32;
 const MAX_UNSIGNED = 2n ** 64n - 1n;
 
-/** Returns what `tostring` makes of a number (%.14g). */
+/** Formats a number as `tostring` does (%.14g). */
 export function textOfNumber(n: number): string {
   if (n === (n | 0)) return n === 0 && 1 / n < 0 ? '-0' : `${n}`;
   const size = Math.abs(n);
   if (size < MIN_EXPONENTIAL && size >= 1e-4) {
     const text = `${n}`;
-    // With at most 14 digits and the point, JavaScript's shortest text is the same.
+    // With at most 14 digits and a decimal point, JavaScript's shortest representation equals that of %.14g.
     if (text.length <= 15 || Number.isInteger(n)) return text;
   }
   if (size === Number.POSITIVE_INFINITY || Number.isNaN(n)) return n < 0 ? '-inf' : textOfNotFinite(n);
   return n < 0 ? `-${generalDigits(size, 14)}` : generalDigits(size, 14);
 }
 
-/** Returns what `redis.call` makes of a number. */
+/** Formats a number that is passed as a command argument to `redis.call`. */
 export function argumentText(n: number): string {
   if (n === (n | 0)) return `${n}`;
   return Number.isNaN(n) ? textOfNotFinite(n) : formatDouble(n);
 }
 
 /**
- * Returns 'inf' or '-nan'. JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives
- * a negative one.
+ * Returns 'inf' or '-nan'. JavaScript does not expose the sign of NaN, and invalid operations on x86-64 produce a
+ * negative NaN.
  */
 export function textOfNotFinite(size: number): string {
   return size === Number.POSITIVE_INFINITY ? 'inf' : '-nan';
 }
 
-/** Returns the number that a number or a string stands for in arithmetic, or undefined if there is none. */
+/**
+ * Coerces a number or a numeric string to a number, as Lua does for arithmetic. Returns undefined for any other value.
+ */
 export function numberOf(value: LuaValue): number | undefined {
   if (typeof value === 'number') return value;
   return typeof value === 'string' ? numberOfText(value) : undefined;
@@ -84,13 +89,13 @@ function numberOfAnyText(text: string): number | undefined {
   return sign === '-' ? -size : size;
 }
 
-/** Cuts a string at its first zero byte, where C stops reading. */
+/** Truncates a string at its first NUL byte, as C string functions do. */
 export function untilNul(text: string): string {
   const end = text.indexOf('\0');
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** Returns mantissa · 2^exponent, rounded once, also where doubles have fewer bits. */
+/** Returns mantissa · 2^exponent, rounded only once, even if the result is subnormal. */
 function timesPowerOf2(mantissa: bigint, exponent: number): number {
   if (mantissa === 0n) return 0;
   const hexadecimal = mantissa.toString(16);
@@ -106,8 +111,8 @@ function timesPowerOf2(mantissa: bigint, exponent: number): number {
 }
 
 /**
- * Implements `tonumber` with a base from 2 to 36 other than 10. Like strtoul, it makes 2^64 - 1 of "-1". Returns
- * undefined if it is no number.
+ * Implements `tonumber` with a base from 2 to 36 other than 10. Like strtoul, it converts "-1" to 2^64 - 1. Returns
+ * undefined if the string is not a number in that base.
  */
 export function parseInteger(text: string, base: number): number | undefined {
   if (text.length > FREE_LENGTH) spend(text.length);
@@ -117,7 +122,7 @@ export function parseInteger(text: string, base: number): number | undefined {
   let value = 0n;
   for (let i = 0; i < digits.length; i++) {
     const code = digits.charCodeAt(i);
-    // Letters of either case follow the 9.
+    // Letters of either case are the digits 10 to 35.
     const digit = code < 0x3a ? code - 0x30 : (code | 0x20) - 0x57;
     if (digit >= base) return undefined;
     if (value <= MAX_UNSIGNED) value = value * BigInt(base) + BigInt(digit);

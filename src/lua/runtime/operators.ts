@@ -1,8 +1,9 @@
 /**
- * Operators of Lua, for compiled code and for the library. Each begins with the case without metatables.
+ * Lua's operators, for compiled code and for the library. Each starts with a fast path that involves no metatable.
+ * Generated code calls the exports by name.
  *
- * `names` says how the source calls the operands, for error texts: "local 'x'", for two operands "local 'x'|field 'y'".
- * Where the error has another line than the JavaScript, the line stands before it: "17:local 'x'".
+ * `names` describes the operands for error messages: "local 'x'", or "local 'x'|field 'y'" for two operands. If the
+ * error belongs to a different line than the generated call, the line number is prefixed: "17:local 'x'".
  */
 
 import { withFirst } from './coroutine.ts';
@@ -12,7 +13,7 @@ import { first, isTrue, type LuaFunction, type LuaValue, typeName } from './lua-
 import { numberOf, textOfNumber } from './number-texts.ts';
 import { checkKey, LuaTable } from './table.ts';
 
-/** Lua gives up after this many tables that refer to each other by __index. */
+/** The maximum length of an __index or __newindex chain, after which Lua reports a loop. */
 const MAX_LINKS = 100;
 
 /** The methods of strings. */
@@ -42,7 +43,7 @@ function nameOf(names: string | undefined, operand: 0 | 1): string | undefined {
   if (names === undefined) return undefined;
   const line = /^\d+:/.exec(names)?.[0] ?? '';
   const both = names.slice(line.length);
-  // A name can contain the separator between the two names.
+  // A field name can contain the separator `|`, so search for it after a closing quote.
   const quoted = both.indexOf("'|");
   const end = both.startsWith('|') ? 0 : quoted < 0 ? both.length : quoted + 1;
   return line + (operand === 0 ? both.slice(0, end) : both.slice(end + 1));
@@ -115,8 +116,8 @@ export function length(value: LuaValue, names?: string): number {
 // ---- calls
 
 /**
- * Returns the function that a call of `value` runs. If there is none, the returned function throws, because Lua
- * evaluates the arguments first.
+ * Returns the function to invoke when `value` is called, honoring __call. If `value` is not callable, returns a
+ * function that throws, because Lua evaluates the arguments before it reports the error.
  */
 export function callable(value: LuaValue, names?: string): LuaFunction {
   if (typeof value === 'function') return value;
@@ -151,20 +152,23 @@ const product: Operation = (a, b) => a * b;
 const quotient: Operation = (a, b) => a / b;
 
 /**
- * Returns `a % b` with the sign of b. It is rounded as in Lua, which shows with fractions, so JavaScript's % serves
- * only for small integers.
+ * Returns `a % b` with the sign of b. Lua's formula rounds differently from JavaScript's % for fractions, so % is used
+ * only for positive 32-bit integers.
  */
 export function remainder(a: number, b: number): number {
   if (a > 0 && b > 0 && (a | 0) === a && (b | 0) === b) return a % b;
   return a - Math.floor(a / b) * b;
 }
 
-/** Computes C's pow, which returns 1 in some cases where JavaScript has NaN. */
+/** Computes C's pow, which returns 1 in some cases where JavaScript returns NaN. */
 export function power(a: number, b: number): number {
   return a === 1 || (a === -1 && (b === Number.POSITIVE_INFINITY || b === Number.NEGATIVE_INFINITY)) ? 1 : a ** b;
 }
 
-/** Returns `a + b`. Like all arithmetic here it converts numeric strings, then tries the metamethod, else throws. */
+/**
+ * Returns `a + b`. Like all arithmetic operators here, it first coerces numeric strings, then tries the metamethod, and
+ * otherwise throws.
+ */
 export function add(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a + b : arithmetic('__add', sum, a, b, names);
 }
@@ -179,7 +183,7 @@ export function multiply(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a * b : arithmetic('__mul', product, a, b, names);
 }
 
-/** Returns `a / b`, or the result of `__div`. A division by 0 is no error. */
+/** Returns `a / b`, or the result of `__div`. Division by 0 is not an error. */
 export function divide(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a / b : arithmetic('__div', quotient, a, b, names);
 }
@@ -201,7 +205,10 @@ export function negate(a: LuaValue, names?: string): LuaValue {
 
 // ---- strings
 
-/** Returns `a .. b`. Numbers become text; other values need `__concat`, or it throws LuaError. */
+/**
+ * Returns `a .. b`. Numbers are converted to strings. Any other operand requires `__concat`, and otherwise throws
+ * LuaError.
+ */
 export function concat(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   const left = typeof a === 'string' ? a : typeof a === 'number' ? textOfNumber(a) : null;
   const right = typeof b === 'string' ? b : typeof b === 'number' ? textOfNumber(b) : null;
@@ -229,7 +236,7 @@ export function equal(a: LuaValue, b: LuaValue): boolean {
 }
 
 /**
- * Returns `a < b`, using __lt for other operands than two numbers or two strings. Throws LuaError if they cannot be
+ * Returns `a < b`, using __lt unless the operands are two numbers or two strings. Throws LuaError if they cannot be
  * compared.
  */
 export function lessThan(a: LuaValue, b: LuaValue): boolean {
@@ -248,7 +255,7 @@ export function lessOrEqual(a: LuaValue, b: LuaValue): boolean {
   return opposite === null ? comparisonError(a, b) : !opposite;
 }
 
-/** Compares by the metamethod `event`. Returns null if the operands do not have the same one. */
+/** Compares using the metamethod `event`. Returns null unless both operands have the same metamethod. */
 function compareOthers(event: string, a: LuaValue, b: LuaValue): boolean | null {
   const handler = metamethod(a, event);
   if (handler === undefined || handler !== metamethod(b, event)) return null;

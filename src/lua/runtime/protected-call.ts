@@ -14,8 +14,8 @@ const TOO_LARGE =
 const TOO_DEEP = 'Maximum call stack size exceeded';
 
 /**
- * Returns `thrown` as a Lua error. Throws again what Lua code must not catch: the end of the script, our own bugs, and
- * all that was thrown inside of a command.
+ * Converts `thrown` to a Lua error. Rethrows anything that Lua code must not catch: SCRIPT_ENDED, internal errors, and
+ * any exception thrown inside a server command.
  */
 export function errorOf(thrown: unknown): LuaError {
   if (run.isInServer) throw thrown;
@@ -27,7 +27,9 @@ export function errorOf(thrown: unknown): LuaError {
   throw thrown;
 }
 
-/** Calls `f` and returns its results, or the error that has ended it. It works in coroutines, too. */
+/**
+ * Calls `f` in protected mode, and returns its results or the LuaError that it raised. Also works inside coroutines.
+ */
 export function attempt(f: LuaFunction, ...args: readonly LuaValue[]): LuaResults | LuaError {
   const { depth, nested, guards } = run;
   run.guards = guards + 1;
@@ -53,22 +55,25 @@ function success(results: LuaResults): LuaResults {
 }
 
 /**
- * Implements Lua's pcall: returns true and the results, or false and the error. An error table of redis.call becomes
- * its text.
+ * Implements Lua's pcall: returns true and the results, or false and the error. An error table from redis.call is
+ * replaced by its message string.
  */
 export function pcall(f: LuaValue, ...args: readonly LuaValue[]): LuaResults {
-  // Without arguments, Redis calls the `true` that it has put there as the first result.
+  // Without arguments, Redis's pcall attempts to call the `true` that it has already pushed as the first result.
   const called = arguments.length === 0 ? true : f;
   const results = typeof called === 'function' ? attempt(called, ...args) : attempt(callValue, called, ...args);
   if (!(results instanceof LuaError)) return success(results);
   const { value } = results;
   if (!(value instanceof LuaTable)) return [false, value];
-  // What redis.call throws becomes its text. For other tables Redis returns the field, too.
+  // Replace an error table from redis.call by its `err` string. For any other table, Redis returns the table and the
+  // field.
   const text = index(value, 'err');
   return typeof text === 'string' || typeof text === 'number' ? [false, text] : [false, value, text];
 }
 
-/** Implements Lua's xpcall: returns true and the results, or false and what `handler` makes of the error. */
+/**
+ * Implements Lua's xpcall: returns true and the results, or false and the result of calling `handler` with the error.
+ */
 export function xpcall(f: LuaValue, handler: LuaValue): LuaResults {
   checkAny(2, 'xpcall', arguments.length);
   const results = attempt(callValue, f);

@@ -3,12 +3,12 @@ import { LuaError } from './lua-errors.ts';
 import type { LuaValue } from './lua-values.ts';
 import type { LuaTable } from './table.ts';
 
-/** A cursor may pass this many empty elements before it counts them as steps. */
+/** Skipping more than this many consecutive nil elements is charged as steps. */
 const FREE_GAP = 100;
 
 /**
- * Visits the entries of a table: first the array, then the others in the order in which they were added. It ends, even
- * if each turn adds a key that is not an array index.
+ * Iterates over a table: first the array part, then the hash part in insertion order. The traversal terminates even if
+ * every iteration adds a key to the hash part.
  */
 export class TableCursor {
   key: LuaValue;
@@ -16,7 +16,7 @@ export class TableCursor {
   private readonly table: LuaTable;
   private index = 0;
   private entries: MapIterator<[LuaValue, LuaValue]> | null = null;
-  /** The number of entries that the hash had when the cursor reached it, and that are not visited yet. */
+  /** The number of unvisited entries among those that the hash part contained when the cursor reached it. */
   private left = 0;
 
   /** Begins after `key`, or at the first entry if `key` is undefined. */
@@ -39,12 +39,12 @@ export class TableCursor {
     } else if (!hasLostKeys) throw new LuaError("invalid key to 'next'");
   }
 
-  /** Goes to the next entry. Returns false if there is none. */
+  /** Advances to the next entry. Returns false if there is none. */
   advance(): boolean {
     const { array } = this.table;
     if (this.entries === null && this.index < array.length) {
       const from = this.index;
-      // The array has a last value, unless a constructor has made it.
+      // Skip nil elements. The array can end with nil only if a table constructor created it.
       while (this.index < array.length && (this.value = array[this.index++]) === undefined);
       if (this.index - from > FREE_GAP) spend(this.index - from);
       if (this.value !== undefined) {

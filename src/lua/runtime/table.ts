@@ -1,13 +1,15 @@
 /**
- * Tables of Lua.
+ * Lua tables, which consist of an array part and a hash part.
  *
  *   key     1 … array.length │ every other value
  *   value   array[key - 1]   │ hash.get(key)
  *
- * Invariant 1: `hash` never has the key array.length + 1, so the array has no end inside a sequence.
- * Invariant 2: a key that is set to nil stays in `hash` with the value undefined: `next` can go on from it. Such keys
- *              are removed before a new key is added, when they are the majority, and when a traversal begins with
- *              them.
+ * Invariant 1: `hash` never contains the key array.length + 1, so the array part never ends in the middle of a
+ * sequence.
+ *
+ * Invariant 2: a key that is set to nil stays in `hash` as a tombstone with the value undefined, so that `next` can
+ * continue from it. Tombstones are purged when they are the majority and a new key is added, and when a traversal
+ * starts with them.
  */
 
 import { lastArrayKey } from './array-share.ts';
@@ -21,11 +23,11 @@ export { TableCursor };
 const TABLE_BYTES = 100;
 const ELEMENT_BYTES = 8;
 const ENTRY_BYTES = 40;
-/** The min number of integer keys before the array may grow over gaps. */
+/** The minimum number of integer keys before the array part may grow across gaps. */
 const FEWEST_GATHERED = 16;
-/** Fewer removed keys are kept. */
+/** Up to this many tombstones are never purged. */
 const KEPT_REMOVED = 16;
-/** 32 values are moved within an array in the time of one step. */
+/** Moving 32 values within an array costs one step. */
 const MOVED_PER_STEP_LOG2 = 5;
 const READONLY = 'Attempt to modify a readonly table';
 
@@ -35,28 +37,31 @@ export function checkKey(key: LuaValue): void {
   if (Number.isNaN(key)) throw new LuaError('table index is NaN', 1);
 }
 
-/** A Lua table. Its accessors are raw: operators.ts handles metatables. It counts its memory for the running script. */
+/** A Lua table. Its accessors are raw: operators.ts handles metatables. Its memory is charged to the running script. */
 export class LuaTable {
   array: LuaValue[];
   hash: Map<LuaValue, LuaValue> | null = null;
   metatable: LuaTable | null = null;
-  /** True if Lua code cannot change it, not even with rawset. */
+  /** True if Lua code cannot modify the table, even with rawset. */
   isReadonly = false;
-  /** The number of positive integer keys that were added to `hash`. They move into the array when it reaches them. */
+  /**
+   * The number of positive integer keys that were added to `hash`. Such keys move to the array part when it grows to
+   * reach them.
+   */
   private integers = 0;
   /** The approximate number of elements of the array that are nil. */
   private gaps = 0;
-  /** The approximate number of keys in `hash` whose value is undefined. */
+  /** The approximate number of tombstones: keys in `hash` whose value is undefined. */
   private removed = 0;
   /**
-   * True if `next` may get a key that is gone: one that the array had, or that `hash` had before all of its current
-   * keys.
+   * True if `next` may legitimately receive a key that is no longer in the table: a key that was in the array part, or
+   * that preceded all current keys of `hash`.
    */
   hasLostKeys = false;
-  /** Where the last `next` has stopped, for the one that follows. */
+  /** The position of the most recent `next` call, so that the following call can continue without a search. */
   private cursor: TableCursor | null = null;
 
-  /** `array` has the values from key 1 on. The table takes ownership of it. */
+  /** `array` contains the values from key 1 on. The table takes ownership of the array. */
   constructor(array: LuaValue[] = []) {
     this.array = array;
     allocate(TABLE_BYTES + array.length * ELEMENT_BYTES);
@@ -72,7 +77,7 @@ export class LuaTable {
   get(key: LuaValue): LuaValue {
     if (typeof key === 'number') {
       const { array } = this;
-      // This excludes fractions, 0 and keys that are too large.
+      // Only integers from 1 to array.length are stored in the array part.
       if (key > 0 && key <= array.length && Number.isInteger(key)) return array[key - 1];
     }
     return this.hash === null ? undefined : this.hash.get(key);
@@ -99,7 +104,7 @@ export class LuaTable {
     this.setEntry(key, value);
   }
 
-  /** Sets a field of a read-only table: for the engine, not for Lua code. */
+  /** Sets a field even though the table is read-only. For use by the engine, not by Lua code. */
   replace(name: string, value: LuaValue): void {
     this.hash!.set(name, value);
   }
@@ -138,8 +143,8 @@ export class LuaTable {
   }
 
   /**
-   * Removes the keys before the first one that has a value: loops that empty a table with `next(t)` would pass them
-   * each time.
+   * Deletes the tombstones before the first live key. Otherwise a loop that empties a table with `next(t)` would skip
+   * over them on every call.
    */
   forgetFirstRemoved(hash: Map<LuaValue, LuaValue>): void {
     if (this.removed <= KEPT_REMOVED) return;
@@ -152,7 +157,7 @@ export class LuaTable {
     }
   }
 
-  /** Sets the value after the array's last one. */
+  /** Sets the key array.length + 1. Does nothing if the value is nil. */
   private append(value: LuaValue): void {
     if (value === undefined) return;
     checkArrayLength(this.array.length);
@@ -162,8 +167,8 @@ export class LuaTable {
   }
 
   /**
-   * Sets a key beyond the array. The array grows over gaps as long as a quarter of it is used: the hash would need more
-   * memory.
+   * Sets an integer key beyond array.length + 1. The array part grows across the gap if at least a quarter of it
+   * remains in use, because the hash part would need more memory.
    */
   private setInteger(key: number, value: LuaValue): void {
     const { array } = this;
@@ -222,7 +227,7 @@ export class LuaTable {
     }
   }
 
-  /** Removes the last value, and nil before it. */
+  /** Removes the last element of the array part, and any nil elements that then trail. */
   private shorten(): void {
     const { array } = this;
     array.pop();
@@ -230,7 +235,7 @@ export class LuaTable {
     this.hasLostKeys = true;
   }
 
-  /** Moves the values from `position` (1 … length) on up by one, and puts `value` there. */
+  /** Inserts `value` at `position` (1 … length), shifting the following elements up by one. */
   insert(position: number, value: LuaValue): void {
     const { array } = this;
     spend((array.length - position) >> MOVED_PER_STEP_LOG2);
@@ -250,8 +255,8 @@ export class LuaTable {
   }
 
   /**
-   * Returns the result of `#`: an n with a value at n, but none at n + 1. It finds the same n as Lua for tables that a
-   * constructor has made.
+   * Returns the result of `#`: a border n, for which t[n] is not nil and t[n + 1] is nil. For tables created by a
+   * constructor, it finds the same border as Lua.
    */
   length(): number {
     const { array } = this;
@@ -267,8 +272,8 @@ export class LuaTable {
   }
 
   /**
-   * Returns true if there is a key after `key`, or any key if `key` is undefined. Then `nextKey` and `nextValue` have
-   * that entry.
+   * Advances to the entry after `key`, or to the first entry if `key` is undefined, and exposes it as `nextKey` and
+   * `nextValue`. Returns false if there is no such entry.
    */
   next(key: LuaValue): boolean {
     if (key === undefined || this.cursor === null || this.cursor.key !== key) this.cursor = new TableCursor(this, key);

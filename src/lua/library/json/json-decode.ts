@@ -1,6 +1,6 @@
 /**
- * Implements cjson.decode. `text` is read from `at` on. C strings end with a zero byte, so that is the end of the text
- * here, too.
+ * Implements cjson.decode. `text` is the input and `at` is the read position. As in the C library, a NUL byte
+ * terminates the input.
  *
  * Invariant: every byte is visited a constant number of times.
  */
@@ -17,9 +17,9 @@ export const JSON_NULL = new LightUserdata(0);
 const ARRAY_METATABLE = LuaTable.of({ [ARRAY_MARK]: true });
 ARRAY_METATABLE.isReadonly = true;
 
-/** Steps and memory are counted once for this many bytes. */
+/** Steps and memory are charged once per this many input bytes. */
 const BYTES_PER_COUNT = 1000;
-/** The approximate memory that a byte of JSON takes as a part of tables. */
+/** The approximate table memory that is allocated per byte of JSON input. */
 const BYTES_PER_BYTE = 4;
 /** A double holds every whole number with this many digits exactly. */
 const EXACT_DIGITS = 15;
@@ -37,7 +37,7 @@ const ZERO = 0x30;
 /** What strtod accepts. */
 const NUMBER =
   /[+-]?(?:0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)(?:p[+-]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?)/iy;
-/** Matches the start of a number that strtod accepts, but JSON does not have. */
+/** Matches the start of a number that strtod accepts but JSON does not allow. */
 const INVALID_NUMBER = /\+|-?(?:0[x\d]|inf|nan)/iy;
 const TOKENS: Record<string, string> = {
   '{': 'T_OBJ_BEGIN',
@@ -55,7 +55,10 @@ let at = 0;
 let settings = new JsonSettings();
 let depth = 0;
 let slots = 0;
-/** The next backslash and the next zero byte: no string that ends before them needs to be read byte by byte. */
+/**
+ * The offsets of the next backslash and the next NUL byte. A string that ends before both can be sliced without
+ * scanning it byte by byte.
+ */
 let nextBackslash = 0;
 let nextZero = 0;
 let countedUntil = 0;
@@ -83,7 +86,7 @@ export function decodeJson(source: string, given: JsonSettings): LuaValue {
   }
 }
 
-/** Skips blanks and returns the next character, or 0 at the end. */
+/** Skips whitespace and returns the code of the next character without consuming it, or 0 at the end. */
 function next(): number {
   while (at < length) {
     const c = text.charCodeAt(at);
@@ -151,7 +154,10 @@ function array(): LuaTable {
   return table;
 }
 
-/** Enters a nested table. A table takes one slot of the stack, its key another one. */
+/**
+ * Enters a nested table and enforces the depth limits. `taken` is the number of slots that cjson would use on Lua's C
+ * stack: one for the table, plus one for an object key.
+ */
 function descend(taken: number): void {
   depth++;
   if (depth > settings.decodeDepth || slots + taken + 1 > STACK_SLOTS) tooDeep();
@@ -214,8 +220,8 @@ function matches(pattern: RegExp): boolean {
 }
 
 /**
- * Reads a number of few digits, perhaps with a point. The digits and the power of 10 are exact, so the quotient is
- * rounded once.
+ * Fast path for a number with few digits and an optional decimal point. The digits and the power of 10 are exact as
+ * doubles, so the quotient is rounded only once.
  */
 function decimal(c: number, expected: string): number {
   const start = c === MINUS ? at + 1 : at;
@@ -249,7 +255,7 @@ function anyNumber(expected: string): number {
   return numberOf(number[0])!;
 }
 
-/** Throws that another token was expected than the next one, or, if that is none, what is wrong with it. */
+/** Throws "Expected … but found …" with the type of the next token, or with the reason why that token is invalid. */
 function unexpected(expected: string): never {
   const c = next();
   const start = at;

@@ -29,7 +29,8 @@ export function encodeJson(value: LuaValue, settings: JsonSettings): string {
 }
 
 /**
- * Writes a value. `slots` is how much of Lua's C stack is taken: one slot for each table, and another one for a key.
+ * Writes a value. `slots` is the number of slots that cjson would be using on Lua's C stack: one per enclosing table,
+ * plus one per object key.
  */
 function write(value: LuaValue, settings: JsonSettings, depth: number, slots: number): void {
   if (typeof value === 'string') writeString(value);
@@ -69,7 +70,10 @@ function writeTable(table: LuaTable, settings: JsonSettings, depth: number, slot
   else writeObject(table, settings, depth, slots + 2);
 }
 
-/** Returns the largest key if all keys are positive integers. Returns 0 or less if the table becomes an object. */
+/**
+ * Returns the largest key if all keys are positive integers. Returns 0 or less if the table must be encoded as an
+ * object.
+ */
 function arrayLength(table: LuaTable, settings: JsonSettings): number {
   const { array, hash } = table;
   let max = 0;

@@ -19,7 +19,7 @@ const MAX_PRECISION = 14;
 const settings = new JsonSettings();
 export const jsonLibrary = jsonLibraryWith(settings);
 
-/** Gives all settings of `jsonLibrary` their first values again. */
+/** Resets all settings of `jsonLibrary` to their defaults. */
 export function resetJsonSettings(): void {
   if (!settings.isChanged) return;
   Object.assign(settings, new JsonSettings());
@@ -90,7 +90,10 @@ function switchSetting(
   };
 }
 
-/** Begins a function that changes settings. */
+/**
+ * The prologue of every configuration function: marks the settings as changed, and throws if there are more than `max`
+ * arguments.
+ */
 function change(settings: JsonSettings, args: readonly LuaValue[], max: number, name: string): void {
   settings.isChanged = true;
   if (args.length > max) badArgument(max + 1, name, 'found too many arguments');

@@ -1,23 +1,25 @@
-/** What scripts can set in cjson. */
+/** The cjson settings that scripts can change. */
 
 const MAX_INT = 2 ** 31 - 1;
 
-/** A new object has the defaults. */
+/** The settings of one cjson instance, initialized to the defaults. */
 export class JsonSettings {
   /** True if a script has called one of the functions that change the settings. */
   isChanged = false;
   /** True if an excessively sparse array is written as an object, instead of causing an error. */
   sparseAsObject = false;
-  /** An array is excessively sparse if fewer than one in `sparseRatio` elements are there. With 0, none is. */
+  /** An array is excessively sparse if fewer than one in `sparseRatio` elements are present. 0 disables the check. */
   sparseRatio = 2;
   /** Arrays up to this length are never excessively sparse. */
   safeLength = 10;
   encodeDepth = 1000;
   decodeDepth = 1000;
   precision = 14;
-  /** This has no effect here. The original cjson reuses a buffer. */
+  /**
+   * Stored only so that scripts can read it back. In the original cjson it controls the reuse of the encoding buffer.
+   */
   keepsBuffer = true;
-  /** Says whether Infinity and NaN are refused (false), written as they are (true), or written as null. */
+  /** How Infinity and NaN are encoded: false raises an error, true writes them literally, and 'null' writes null. */
   encodeInvalid: false | true | 'null' = false;
   /** True if Infinity, NaN, hexadecimal numbers and leading zeros are accepted. */
   decodeInvalid = true;
@@ -31,7 +33,7 @@ export const ARRAY_MARK = '__is_cjson_array';
 /** The C stack of Lua has this many slots; each nested table takes one or two. */
 export const STACK_SLOTS = 8000;
 
-/** Converts a whole number to int, as C does on x86-64. */
+/** Converts a positive integer to a C int as on x86-64, where an out-of-range value becomes -2^31. */
 export function toInt(n: number): number {
   return n > MAX_INT ? -MAX_INT - 1 : n;
 }

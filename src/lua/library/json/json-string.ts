@@ -4,12 +4,12 @@ import { allocate, spend } from '../../runtime/limits.ts';
 
 const BACKSLASH = 0x5c;
 const QUOTE = 0x22;
-/** Longer strings are put together from parts of this length. */
+/** Longer strings are decoded in segments of this length. */
 const PART_BYTES = 16 * 1024;
-/** The max bytes that one escape makes. */
+/** The maximum number of bytes that one escape sequence decodes to. */
 const MAX_ADDED = 4;
 
-/** What follows a backslash, and the byte that it means. */
+/** Maps the character after a backslash to the decoded byte, or to 0 if the escape is invalid. */
 const ESCAPES = new Uint8Array(256);
 for (const [letter, meaning] of ['""', '\\\\', '//', 'b\b', 't\t', 'n\n', 'f\f', 'r\r']) {
   ESCAPES[letter!.charCodeAt(0)] = meaning!.charCodeAt(0);
@@ -17,7 +17,9 @@ for (const [letter, meaning] of ['""', '\\\\', '//', 'b\b', 't\t', 'n\n', 'f\f',
 
 const part = Buffer.alloc(PART_BYTES + MAX_ADDED);
 
-/** A string that was read. `end` is where its closing quote is, or where the error is. */
+/**
+ * The result of `readJsonString`. `error` is '' on success. `end` is the offset of the closing quote, or of the error.
+ */
 export interface ReadString {
   value: string;
   end: number;
@@ -59,7 +61,7 @@ export function readJsonString(text: string, start: number): ReadString {
   }
 }
 
-/** Returns the code point of \uXXXX or of a pair of them, or -1 if they are invalid. */
+/** Returns the code point of a \uXXXX escape or a surrogate pair of them, or -1 if the escape is invalid. */
 function codePoint(text: string, at: number): number {
   const unit = hexadecimal(text, at + 2);
   if (unit < 0xd800 || unit > 0xdfff) return unit;
@@ -81,7 +83,7 @@ function hexadecimal(text: string, at: number): number {
   return n;
 }
 
-/** Writes a code point as UTF-8 into `part`, and returns where it ends. */
+/** Writes a code point as UTF-8 into `part`, and returns the offset after it. */
 function writeUtf8(point: number, at: number): number {
   if (point < 0x80) {
     part[at] = point;

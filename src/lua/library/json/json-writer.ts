@@ -1,20 +1,20 @@
 /** Writes numbers and strings as JSON. */
 import { BUFFER_BYTES, reserve, writeByte, written } from '../byte-writer.ts';
 
-/** A byte becomes at most \u00XX. */
+/** The maximum length of an escaped byte: \u00XX. */
 const MAX_ESCAPED = 6;
-/** Strings are escaped in parts of this many bytes. */
+/** Long strings are escaped in segments of this many bytes. */
 const PART_BYTES = BUFFER_BYTES / 8;
-/** The longest text of writeInteger. */
+/** The maximum output length of `writeInteger`. */
 const INTEGER_BYTES = 15;
-/** Integers are written in two halves, which fit into 32 bits. */
+/** Integers are written in two groups of this many digits, so that each group fits into 32 bits. */
 const HALF_DIGITS = 7;
 const HALF = 10 ** HALF_DIGITS;
 const QUOTE = 0x22;
 const MINUS = 0x2d;
 const ZERO = 0x30;
 
-/** What stands for a byte in a string of JSON, if not the byte itself. */
+/** The JSON escape sequence of each byte, or undefined if the byte needs no escaping. */
 const ESCAPES: (string | undefined)[] = new Array(256).fill(undefined);
 const IS_ESCAPED = new Uint8Array(256);
 for (let byte = 0; byte < 0x20; byte++) escapeAs(byte, `\\u00${byte.toString(16).padStart(2, '0')}`);
@@ -78,7 +78,7 @@ function writeLongString(text: string): void {
   writeByte(QUOTE);
 }
 
-/** Writes a part of a text. Returns where it ends. */
+/** Escapes the range [from, end) of `text` into the buffer at offset `start`. Returns the offset after the output. */
 function escapeInto(text: string, from: number, end: number, start: number): number {
   const { bytes } = written;
   let to = start;
@@ -90,7 +90,7 @@ function escapeInto(text: string, from: number, end: number, start: number): num
   return to;
 }
 
-/** Writes the escape of a byte, and returns where it ends. */
+/** Writes the escape sequence of a byte at offset `start`, and returns the offset after it. */
 function writeEscape(byte: number, start: number): number {
   const text = ESCAPES[byte]!;
   for (let i = 0; i < text.length; i++) written.bytes[start + i] = text.charCodeAt(i);

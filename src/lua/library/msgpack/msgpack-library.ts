@@ -47,7 +47,9 @@ function unpackAll(text: string): LuaResults {
   return values.length === 1 ? values[0] : values;
 }
 
-/** Reads up to `limit` values. The first result is the offset of what was not read, or -1 if there is none. */
+/**
+ * Unpacks up to `limit` values. Returns the offset of the remaining input (-1 if none remains), followed by the values.
+ */
 function unpackSome(text: string, limit: number, offset: number): LuaResults {
   const { length } = text;
   if (offset < 0 || limit < 0) {

@@ -6,7 +6,7 @@ import { floatBits, highWord, integerHigh, integerLow, lowWord } from '../../run
 import { LuaTable } from '../../runtime/table.ts';
 import { reserve, writeByte, writeText, written } from '../byte-writer.ts';
 
-/** Tables below this many others become nil. */
+/** Tables that are nested more deeply than this are encoded as nil. */
 const MAX_DEPTH = 16;
 const MAX_INT = 2 ** 31 - 1;
 
@@ -27,7 +27,10 @@ function packString(text: string): void {
   writeText(text);
 }
 
-/** Writes a type and a length. `type` is for lengths of 2 bytes, and the next type for those of 4. */
+/**
+ * Writes a type byte and a length. `type` is the MessagePack code for a 16-bit length, and `type + 1` the code for a
+ * 32-bit length.
+ */
 function packLength(length: number, type: number): void {
   if (length <= 0xffff) writeInteger(type, length, 2);
   else writeInteger(type + 1, length, 4);

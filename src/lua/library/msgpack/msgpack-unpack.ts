@@ -1,7 +1,7 @@
 /**
- * Reads MessagePack. `text` is read from `at` on.
+ * Decodes MessagePack. `text` is the input and `at` is the read position.
  *
- * Invariant: a header that promises more elements than there are bytes takes no memory for them.
+ * Invariant: memory is never preallocated from a header's element count, which can exceed what the input contains.
  */
 
 import { grownLength } from '../../runtime/grown-length.ts';
@@ -15,9 +15,9 @@ import { NestedError, withLocation } from '../nested-error.ts';
 /** Slots of Lua's C stack: a nested value takes up to two, a result one. */
 const STACK_SLOTS = 8000;
 const MANY_RESULTS = 'too many return values at once; use unpack_one or unpack_limit instead.';
-/** Steps are counted once for this many bytes. */
+/** Steps and memory are charged once per this many input bytes. */
 const BYTES_PER_COUNT = 1000;
-/** The approximate memory that a byte takes as a part of a table. */
+/** The approximate table memory that is allocated per input byte. */
 const BYTES_PER_BYTE = 8;
 
 let text = '';
@@ -42,12 +42,12 @@ export function unpackValues(source: string, offset: number, limit: number): Lua
   return values;
 }
 
-/** Returns where the last `unpackValues` has stopped. */
+/** Returns the input offset at which the most recent `unpackValues` stopped. */
 export function unpackedUntil(): number {
   return at;
 }
 
-/** Reads a value. `slots` is how much of the stack is taken. */
+/** Reads a value. `slots` is the number of slots that cmsgpack would be using on Lua's C stack. */
 function value(slots: number): LuaValue {
   need(1);
   if (slots >= STACK_SLOTS) throw new NestedError(`stack overflow (${MANY_RESULTS})`);
@@ -95,7 +95,7 @@ function typed(type: number, slots: number): LuaValue {
       return unsigned(4) | 0;
     case 0xcf:
     case 0xd3:
-      // In Redis, unsigned 64-bit integers are read as signed, too.
+      // Like Redis, read unsigned 64-bit integers as signed.
       need(9);
       at += 9;
       return signed(word(at - 8), word(at - 4));
@@ -157,7 +157,9 @@ function array(count: number, slots: number): LuaTable {
   return hasHoles ? withHoles(values) : new LuaTable(values);
 }
 
-/** Builds a table from values with holes. Its array part ends where `#` finds the end. */
+/**
+ * Builds a table from values that include nils. The array part is sized so that `#` returns the same length as in Lua.
+ */
 function withHoles(values: LuaValue[]): LuaTable {
   const length = grownLength(values);
   const table = new LuaTable(values.slice(0, length));
