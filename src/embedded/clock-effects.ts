@@ -1,4 +1,4 @@
-/** What a server does in its own thread when its clock is changed (server-clock.ts). */
+/** Applies a change of `server.clock` (server-clock.ts) on the server's thread: fires due timers and expires keys. */
 import { setImmediate } from '../env/real-time.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { Keyspace } from '../storage/keyspace/keyspace.ts';
@@ -6,21 +6,24 @@ import type { EmbeddedHost } from './embedded-host.ts';
 import type { ClockListener } from './server-clock.ts';
 
 /**
- * After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or
- * clients are paused.
+ * `afterChange` stops waiting after this many event loop iterations in which no key expired. Active expiry is then
+ * either disabled (DEBUG SET-ACTIVE-EXPIRE) or suspended because clients are paused.
  */
 const IDLE_ITERATIONS = 16;
-/** The number of event loop iterations from the call of a client's function until the server has read the command. */
+/** The number of event loop iterations between a call to a client library and the server reading its command. */
 const TURNS_OF_A_REQUEST = 4;
 
 async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Reschedules timers and expires keys after a change. `afterChange` waits for that, as long as it makes progress. */
+/**
+ * Reschedules timers and expires keys after a clock change. `afterChange` waits until all due keys have expired, or
+ * until expiry stops making progress.
+ */
 export class ClockEffects implements ClockListener {
   private readonly host: EmbeddedHost;
-  /** It is null after the server's end, because the program may keep its clock. */
+  /** Null after the server has stopped, so that a retained `server.clock` does not retain the server's memory. */
   private worker: WorkerThread | null;
   private isScheduled = false;
 
@@ -37,12 +40,12 @@ export class ClockEffects implements ClockListener {
   onChange(): void {
     const { worker } = this;
     if (worker === null) return;
-    // A shard would wait out a small step back. But a frozen clock does not catch up, and a test counts single
-    // milliseconds.
+    // Disable the tolerance for small backward steps. A shard would normally wait for the clock to catch up, but a
+    // frozen clock never does, and tests check single milliseconds.
     worker.executor.time.toleranceMs = 0;
     if (this.isScheduled) return;
     this.isScheduled = true;
-    // A change of the fake timers is noticed in the middle of a command.
+    // Defer the work, because a change of the fake timers can be detected in the middle of a command.
     this.host.soon(() => {
       this.isScheduled = false;
       this.host.rescheduleTimers();
@@ -52,7 +55,7 @@ export class ClockEffects implements ClockListener {
   }
 
   async afterChange(): Promise<void> {
-    // Timers run in the first iteration, and their replies leave in the second.
+    // Timers fire in the first iteration, and the replies that they produce are sent in the second.
     await turns(2);
     let expiries = this.expiries();
     for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {

@@ -1,7 +1,7 @@
 /**
- * Runs the commands of `flush` and `restore`. Journals, WATCH and key events see them like all others, and they wait
- * for pauses. Unlike those of `server.db` they have no client, so any number of them can run in one piece, also with
- * `appendfsync always` or `rename-command`.
+ * Runs the commands of `server.flush()` and `server.restore()`. They are journaled, invalidate WATCH, emit keyspace
+ * events and wait for CLIENT PAUSE like any other command. Unlike `server.db` calls they have no client, so any number
+ * of them can run without yielding, even with `appendfsync always` or `rename-command`.
  */
 
 import { nextIteration, pause } from '../env/pauses.ts';
@@ -11,12 +11,12 @@ import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { STATE, WAIT_BITS } from '../storage/shard/shared-memory.ts';
 import { replyError } from './errors.ts';
 
-/** The interval at which the end of a pause is looked for. */
+/** The polling interval while waiting for a pause to end. */
 const PAUSED_MS = 5;
 
 /**
- * Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is
- * written. `running` returns the worker, or throws if the server has ended.
+ * Runs the commands in order. Other clients see all or none of them, unless a latch is busy, which can happen while a
+ * snapshot is written. `running` returns the worker, or throws if the server has stopped.
  */
 export async function runDirectly(running: () => WorkerThread, commands: Iterable<DirectCommand>): Promise<void> {
   const thread = running();
@@ -36,11 +36,12 @@ export interface DirectCommand {
 }
 
 /**
- * Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply.
+ * Runs one command. Returns false, without running it, if a latch is busy or writes are paused. Throws if the command
+ * replies with an error.
  */
 function run(thread: WorkerThread, { db, args }: DirectCommand): boolean {
   const bits = thread.access.stateBits();
-  // The master would not know of the change, so the data would differ from then on.
+  // The change would not reach the master, so the replica's data would diverge.
   if ((bits & STATE.readOnly) !== 0)
     throw Object.assign(new Error('The server is a read-only replica'), { code: 'READONLY' });
   const reply = (bits & WAIT_BITS) === 0 ? tryInternalCommand(thread, args, db, bits) : null;

@@ -1,12 +1,12 @@
 /**
- * The host of a server inside another program. The server gets its own clock, its timers end with it, and what would
- * end the process ends only the server.
+ * The `Host` of an embedded server. The server gets its own clock, its timers are cancelled when it stops, and anything
+ * that would terminate a standalone server's process stops only this server.
  *
- * Invariant 1: after `end` no function of the server runs any more, and nothing of it keeps the process alive.
- * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches
- *              the program.
- * Invariant 3: when `closed` settles, the server's threads have ended and the host refers to nothing of the server. So
- *              the program may keep the host.
+ * Invariant 1: after `end`, no server code runs, and no handle of the server keeps the process alive.
+ * Invariant 2: the event loop calls server code only through `guard`, `soon`, `after` and `watch`, so server errors
+ * never become uncaught exceptions of the application.
+ * Invariant 3: when `closed` settles, the server's threads have exited and the host holds no reference to the server.
+ * The application can therefore retain the host without leaking memory.
  */
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
@@ -16,41 +16,42 @@ import { isError } from '../env/thrown.ts';
 import { skeinError } from './errors.ts';
 import { SharedClock } from './shared-clock.ts';
 
-/** What an empty server uses; it takes only address space. */
+/** The memory footprint of an empty server. The `weight` buffer of this size consumes only address space. */
 const WEIGHT_BYTES = 4 * 2 ** 20;
 
 /**
- * After this many steps, such as replies, a prompt server waits for the event loop. Otherwise a loop of awaited
- * commands would keep out the timer that it waits for.
+ * With `isPrompt`, `soon` yields to the event loop after this many consecutive callbacks, such as replies. Otherwise a
+ * loop of awaited commands would starve a timer that the loop is waiting for.
  */
 const MAX_PROMPT_STEPS = 10_000;
 
-/** Thrown by `exit` to leave the functions that are running. */
+/** Thrown by `exit` to unwind the stack. */
 const ENDED = new ServerEndedError('the server has ended');
 
 interface Waiting extends Timer {
-  /** The server's uptime at which the timer is due. */
+  /** The server uptime at which the timer is due. */
   readonly dueMs: number;
   fire(): void;
-  /** Sets the system's timer again, to `ms` from now. */
+  /** Restarts the underlying system timer so that it fires `ms` from now. */
   restart(ms: number): void;
 }
 
-/** The Host of one server, from its start until `end`. `closed` tells the program how it has ended. */
+/** The Host of one server, from startup until `end`. `closed` reports whether the server was closed or failed. */
 export class EmbeddedHost implements Host {
   /**
-   * V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there
-   * are many.
+   * V8's garbage collection heuristics ignore shared memory. This buffer adds equivalent pressure, so that closed
+   * servers are collected before many accumulate.
    */
   weight: ArrayBuffer | null = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
-  /** Resolves at the end of the server; rejects if it was a failure. */
+  /** Resolves when the server has stopped, or rejects with SKEIN_SERVER_FAILED if a failure stopped it. */
   readonly closed: Promise<void>;
   readonly clock: SharedClock;
   readonly nowMicros: () => number;
   letsProcessEnd = false;
   /**
-   * Makes `soon` run its function in this iteration of the event loop. A test gives a mock no more than that: it awaits
-   * one `setImmediate`, and so does `advanceTimersByTimeAsync` after each timer. Other servers must let the loop turn.
+   * If true, `soon` runs its callback in a microtask of the current event loop iteration. Tests written for a mock
+   * allow no more time: they await one `setImmediate`, as `advanceTimersByTimeAsync` does after each timer. Other
+   * servers must yield to the event loop.
    */
   isPrompt = false;
   hasEnded = false;
@@ -61,10 +62,10 @@ export class EmbeddedHost implements Host {
   private readonly frees: (() => unknown)[] = [];
   private readonly lastFrees: (() => void)[] = [];
   private onError: ProcessEvents['onError'] | null = null;
-  /** The error that has ended the server. */
+  /** The first error passed to `fail`, or null. */
   private failure: unknown = null;
 
-  /** `onLine` gets the lines of the log. */
+  /** `onLine` is called with each log line. */
   constructor(onLine: (line: string) => void, clock = new SharedClock()) {
     this.clock = clock;
     const runningMicros = microsecondClock(clock);
@@ -78,8 +79,8 @@ export class EmbeddedHost implements Host {
   }
 
   /**
-   * Must be called after a step of the clock. Timers that have become due run now, in their order, and the others
-   * earlier.
+   * Must be called after the clock has been stepped. Fires the timers that are now due, in order of their due times,
+   * and restarts the remaining timers with their remaining delay.
    */
   rescheduleTimers(): void {
     const nowMs = this.clock.uptimeMs();
@@ -95,7 +96,7 @@ export class EmbeddedHost implements Host {
   readonly soon = (run: () => void): void => {
     if (!this.isPrompt || this.promptSteps === MAX_PROMPT_STEPS) return void setImmediate(this.enter, run);
     if (this.promptSteps++ === 0) setImmediate(() => (this.promptSteps = 0));
-    // No library of fake timers replaces promises.
+    // Use a promise, because no fake timer library replaces promises.
     void Promise.resolve(run).then(this.enter);
   };
 
@@ -147,7 +148,7 @@ export class EmbeddedHost implements Host {
     this.onError = onError;
   };
 
-  /** Ends the server for an error that would have ended a server's own process. */
+  /** Stops the server after an error that would have terminated the process of a standalone server. */
   readonly fail = (error: unknown): void => {
     if (error === ENDED || this.hasEnded) return;
     this.failure ??= error;
@@ -163,7 +164,7 @@ export class EmbeddedHost implements Host {
 
   readonly print = (line: string): void => this.onLine(line);
 
-  /** Does nothing, because `closed` has the cause. */
+  /** Does nothing, because `closed` rejects with the cause of the failure. */
   readonly complain = (): void => {};
 
   /** Does nothing, because the paths of an embedded server are absolute (server-options.ts). */
@@ -174,16 +175,16 @@ export class EmbeddedHost implements Host {
     throw ENDED;
   };
 
-  /** Does nothing, because the program itself decides when it collects garbage. */
+  /** Does nothing, because garbage collection is left to the application. */
   readonly trimMemory = (): void => {};
 
   /**
-   * The memory of the process is mostly the program's, and keys must not be evicted for that. Only maxmemory limits
-   * this server.
+   * Reports no process memory limit. Most of the process's memory belongs to the application, and must not cause key
+   * eviction. Only `maxmemory` limits an embedded server.
    */
   readonly memoryLimit = (): number => 0;
 
-  /** The heap is the program's, too, so the server does not stop it for a collection. */
+  /** Reports no buffer memory, so that the server never forces a garbage collection of the application's heap. */
   readonly bufferBytes = (): number => 0;
   readonly collectBuffers = (): void => {};
 
@@ -198,8 +199,8 @@ export class EmbeddedHost implements Host {
   };
 
   /**
-   * Ends the server: cancels its timers, frees its resources and settles `closed`. `failure` is null if the server was
-   * closed.
+   * Stops the server: cancels its timers, releases its resources and settles `closed`. `failure` is null for an orderly
+   * close.
    */
   end(failure: unknown): void {
     if (this.hasEnded) return;
@@ -222,7 +223,7 @@ export class EmbeddedHost implements Host {
 
 /** Returns the error with which `closed` rejects. */
 function serverFailed(failure: unknown): Error {
-  // Until its stack is read, an error refers to the objects whose methods were running.
+  // Read `stack` now: until it is read, V8 keeps the receivers of the error's stack frames alive.
   if (isError(failure)) void failure.stack;
   return skeinError('SKEIN_SERVER_FAILED', firstLine(failure), { cause: failure });
 }

@@ -1,8 +1,8 @@
 /**
- * A server in the thread of the program that starts it: `import { createServer } from 'skein-server'`.
+ * An embedded server that runs on the calling thread: `import { createServer } from 'skein-server'`.
  *
  *   createServer ──► Acceptor, with the host of this server (embedded-host.ts)
- *                       │ LocalWorker: messages in place of a thread
+ *                       │ LocalWorker: passes messages without a worker thread
  *                       ▼
  *                    WorkerThread
  */
@@ -46,7 +46,27 @@ import type { SharedClock } from './shared-clock.ts';
 import { checkOptionTypes, checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
 
-/** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
+/**
+ * Starts a Redis-compatible server in this process. By default it listens on a free port of 127.0.0.1, keeps its data
+ * only in memory and logs nothing. The server keeps the process alive until `close()` is called.
+ *
+ * With `dir`, the data is persisted in an AOF. If another process has already opened that directory, this call joins
+ * that process and shares its data.
+ *
+ * @param options Any setting of skein.conf, plus the options in {@link ServerOptions}.
+ * @returns The server, once it has loaded its data and accepts commands.
+ * @throws `SKEIN_INVALID_OPTION` (a TypeError) if an option is unknown or has an invalid value.
+ * @throws `SKEIN_START_FAILED` if the port or the directory is in use, or a data file is corrupt.
+ * @throws `SKEIN_UNSUPPORTED_RUNTIME` if this runtime does not support the options.
+ * @throws `SKEIN_OWNER_TIMEOUT` if the process that owns `dir` does not respond.
+ * @throws `SKEIN_MASTER_UNREACHABLE`, `SKEIN_MASTER_DENIED` or `SKEIN_SYNC_FAILED` if the initial sync with `replicaof`
+ * fails.
+ * @example
+ * const server = await createServer({ dir: './data', maxmemory: '64mb' });
+ * server.db.set('greeting', 'hello');
+ * console.log(server.url); // for any Redis client
+ * await server.close();
+ */
 export async function createServer(options: ServerOptions = {}): Promise<SkeinServer> {
   try {
     checkOptionTypes(options);
@@ -80,23 +100,29 @@ function parseOptions(options: ServerOptions, inherited?: ExplicitSettings) {
 }
 
 /**
- * What the package itself can choose for a server, beside the options.
+ * Startup options that only the package itself sets.
  * @internal
  */
 export interface OwnOptions {
-  /** The clock that a program in another thread controls. */
+  /** The clock to use, if the application controls it from another thread. */
   clock?: SharedClock;
   /** See Host.letsProcessEnd. */
   letsProcessEnd?: boolean;
-  /** The journal whose owner the server is, so that others can join it. The caller holds that lock. */
+  /**
+   * The journal that this server owns. If set, the server accepts joining processes. The caller must hold the lock
+   * returned by `lockOwnership`.
+   */
   place?: Place;
-  /** The settings of the last owner. */
+  /** The settings inherited from the previous owner of the directory. */
   inherited?: ExplicitSettings;
-  /** Called after the settings of a process that joins have been applied. */
+  /** Called after the settings of a joining process have been applied. */
   onSettings?: () => void;
 }
 
-/** @internal */
+/**
+ * Starts a server on the calling thread, without trying to join another process.
+ * @internal
+ */
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
   const { log, plan, follows, loaded, wantsFreePort } = parseOptions(options, own.inherited);
   const host = new EmbeddedHost(log, own.clock);
@@ -109,7 +135,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     claimUnixSocket(acceptor);
     if (wantsFreePort) await acceptor.listeners.openFreePort();
-    // A failure may end the server while `run` stays pending.
+    // Also wait for `closed`, because a failure can stop the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
     door?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
@@ -118,16 +144,16 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     return server;
   } catch (error) {
     host.end(error);
-    // This rejects with the cause.
+    // `closed` rejects with the original cause of the failure.
     await host.closed;
     throw error;
   }
 }
 
 /**
- * Stops the server and removes its sockets when the program exits, which may be in the middle of a transaction. All of
- * them stay if a thread may still write, because another process would take over at once. For the same reason the ports
- * are closed first.
+ * Exit hook: stops the server and removes its socket files when the application exits, possibly in the middle of a
+ * transaction. If a thread may still be writing, all socket files are kept, because removing them would let another
+ * process take over immediately. For the same reason, the ports are closed first.
  */
 function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, door: Door | null): void {
   host.hasEnded = true;
@@ -137,19 +163,23 @@ function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, door: Door | nul
 }
 
 /**
- * A start takes the path of its Unix socket over, as in Redis. Copies of one program would so lead each other's clients
- * to the wrong data.
+ * Locks the path of `unixsocket`, and fails startup if another server holds it. As in Redis, startup replaces an
+ * existing socket file, so without the lock a second instance of an application would redirect the first instance's
+ * clients to the wrong data.
  */
 function claimUnixSocket({ settings, host, startup }: Acceptor): void {
   const path = settings.path('unixsocket');
-  // A named pipe cannot be taken over.
+  // On Windows no lock is needed, because a named pipe that is in use cannot be replaced.
   if (path === '' || process.platform === 'win32') return;
   const title = `Failed opening Unix socket ${path}`;
   const errorText = startup.step(title, () => claimsOf(host).takePath('socket', path, 'another server listens there'));
   if (errorText !== null) startup.fatal(`${title}: ${errorText}`);
 }
 
-/** @internal */
+/**
+ * Implements SkeinServer for a server that runs on the calling thread.
+ * @internal
+ */
 export class EmbeddedServer implements SkeinServer {
   readonly closed: Promise<void>;
   readonly clock: ProgramClock;
@@ -158,7 +188,10 @@ export class EmbeddedServer implements SkeinServer {
   private readonly replicaMemory: ReplicaMemory | null = null;
   private readonly embeddedHost: EmbeddedHost;
   private readonly runner: LocalRunner;
-  /** These lead to the server's memory. They are null after its end, because the program may keep this object. */
+  /**
+   * These three fields reference the server's memory. They are set to null when the server stops, because the
+   * application may retain this object.
+   */
   private acceptor: Acceptor | null;
   private worker: WorkerThread | null;
   private threads: AttachedThreads | null = null;
@@ -191,11 +224,15 @@ export class EmbeddedServer implements SkeinServer {
     return this.ownDb;
   }
 
-  /** Returns the address as CONFIG SET has left it, or the last one if the server has ended. */
+  /**
+   * Returns the current address and password, which CONFIG SET can change. After the server has stopped, returns the
+   * last known values.
+   */
   private readAddress(): typeof this.address {
     if (this.acceptor === null) return this.address;
     const { listeners, settings } = this.acceptor;
-    // A name in `bind` could also lead to another address, where another server has this port.
+    // Use the bound IP address: a host name in `bind` could also resolve to another address, on which a different
+    // server uses the same port.
     const [open] = listeners.addressesOf('tcp');
     const host = open === undefined ? this.address.host : reachableHost(open.address);
     const password = Buffer.from(settings.text('requirepass'), 'latin1').toString();
@@ -228,13 +265,13 @@ export class EmbeddedServer implements SkeinServer {
     return new ConnectionStream(linkInThread(this.running));
   }
 
-  /** Serves a connection that the program has opened in another thread. */
+  /** Serves a connection that the application has opened from another thread with `server.connect()`. */
   servePort(port: MessagePort): void {
     if (this.embeddedHost.hasEnded) port.close();
     else servePort(this.running, port);
   }
 
-  /** The first use makes the latches wait for attached readers. */
+  /** Created on first access. From then on, acquiring a latch also waits for the reads of attached threads. */
   get attachedThreads(): AttachedThreads {
     return (this.threads ??= new AttachedThreads(this.embeddedHost, this.running, this.replicaMemory));
   }
@@ -269,7 +306,7 @@ export class EmbeddedServer implements SkeinServer {
           stop(true);
         }),
       );
-    // If the server ended earlier, `closed` has the cause.
+    // If the server had already stopped, its failure is reported by `closed`, not by `close()`.
     const wasRunning = !embeddedHost.hasEnded;
     if (wasRunning) stop(false);
     await this.closed.catch(({ message }: Error) => {

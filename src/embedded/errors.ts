@@ -1,12 +1,12 @@
 /**
- * The errors of the package's API. Each has a `code`, by which programs tell them apart: messages may change, and
- * `instanceof` fails across threads and under Jest. An error reply of a command has Redis's code instead, such as
- * `WRONGTYPE`.
+ * The errors of the public API. Applications identify an error by its `code`, because messages may change, and
+ * `instanceof` fails across threads and under Jest. For an error reply of a command, `code` is the Redis error code,
+ * such as `WRONGTYPE`.
  *
  * To add a code, add a line to CODES and a row to the table in docs/guide/toolchains.md.
  */
 
-/** The class of the errors with each code. */
+/** Maps each error code to its error class. */
 const CODES = {
   SKEIN_INVALID_OPTION: TypeError,
   SKEIN_INVALID_ARGUMENT: TypeError,
@@ -38,7 +38,10 @@ export type CodedError = Error & { code: string };
 
 export const ERROR_CODES = Object.keys(CODES) as ErrorCode[];
 
-/** The errors that were made here. Others are the program's, such as that of a getter or the reason of a signal. */
+/**
+ * The errors created by this module. Any other error belongs to the application, for example an exception from a getter
+ * or the reason of an AbortSignal.
+ */
 const ownErrors = new WeakSet<object>();
 
 function own<E extends Error>(error: E): E {
@@ -46,13 +49,16 @@ function own<E extends Error>(error: E): E {
   return error;
 }
 
-/** Matches the frames of Node.js that precede the awaiting callers if a microtask runs between timers or immediates. */
+/**
+ * Matches the Node.js-internal stack frames that precede the `async` frames when a microtask runs between timers or
+ * immediates.
+ */
 const SCHEDULER_FRAMES = /(?:\n {4}at [^\n(]*\(node:internal\/[^\n]*)+(?=\n {4}at async )/;
 
 /**
- * Returns an error of the package as a copy whose stack begins at the caller of `method`, which must be running. After
- * an `await` these are the functions that await it. It is a copy because one error may end several calls. Anything else
- * is returned as it is.
+ * Returns a copy of a package error whose stack trace starts at the caller of `method`. `method` must be on the call
+ * stack; after an `await`, the trace lists the functions that await it. The error is copied because several calls can
+ * fail with the same error. Errors not created by this module are returned unchanged.
  */
 export function atCaller(error: unknown, method: CallableFunction): unknown {
   if (!ownErrors.has(error as object)) return error;
@@ -64,7 +70,7 @@ export function atCaller(error: unknown, method: CallableFunction): unknown {
   return own(copy);
 }
 
-/** Returns a new error with this `code`, of the class that CODES names for it. */
+/** Creates an error with this `code`, using the error class that CODES assigns to the code. */
 export function skeinError(code: ErrorCode, message: string, options?: ErrorOptions): CodedError {
   return own(Object.assign(new CODES[code](message, options), { code }));
 }
@@ -75,16 +81,16 @@ export function serverClosed(): Error {
 }
 
 /**
- * Returns the error for an error reply, given without its `-` and its line end. The code is the first word if that is
- * one, and otherwise ERR.
+ * Creates the error for a RESP error reply. `text` excludes the leading `-` and the CRLF. `code` is the first word of
+ * `text` if that word is an upper-case error code, and otherwise ERR.
  */
 export function replyError(text: string): CodedError {
   return own(Object.assign(new Error(text), { code: /^[A-Z][A-Z\d_]+(?= |$)/.exec(text)?.[0] ?? 'ERR' }));
 }
 
 /**
- * Returns the error for the URL of a server without a port. With an empty URL, clients would connect to whatever
- * listens on port 6379.
+ * Creates the error that `server.url` throws if the server listens on no port. Returning an empty URL instead would
+ * make clients connect to whatever listens on port 6379.
  */
 export function noPortError(): CodedError {
   return skeinError(
@@ -94,8 +100,8 @@ export function noPortError(): CodedError {
 }
 
 /**
- * An error on its way to another thread. `postMessage` keeps the class, message, stack and cause of an error, but not
- * its code.
+ * An error serialized for another thread. `postMessage` preserves the class, message, stack and cause of an error, but
+ * not its `code`.
  */
 export interface SentError {
   readonly error: unknown;

@@ -1,8 +1,9 @@
 /**
- * Work for a program that exits without `close()`: by `process.exit()`, an uncaught exception, or an empty event loop.
- * The hooks remove the sockets in a server's directory, on which `fs.cp` would fail. A signal runs none of them.
+ * Cleanup hooks for an application that exits without `close()`: through `process.exit()`, an uncaught exception, or an
+ * empty event loop. The hooks remove the socket files in a server's directory, on which `fs.cp` would fail. They do not
+ * run if a signal terminates the process.
  *
- * Invariant 1: no hook runs before a listener of the program for 'exit', which may still use its server.
+ * Invariant 1: the hooks run after all of the application's 'exit' listeners, which may still use the server.
  */
 import type { Worker } from 'node:worker_threads';
 
@@ -11,15 +12,24 @@ export interface ExitRequest {
   readonly kind: 'exit';
 }
 
-/** A thread that is busy for longer, as with a script or a load, is not waited for. Its sockets stay. */
+/**
+ * How long to wait for a thread to run its exit hooks. If the thread stays busy for longer, for example running a
+ * script or loading data, its socket files are left in place.
+ */
 const MAX_THREAD_WAIT_MS = 3000;
-/** Marks the listeners of all copies of this module, which would otherwise compete for the last position. */
+/**
+ * Marks the 'exit' listeners of all loaded copies of this module, which would otherwise keep moving themselves after
+ * each other.
+ */
 const IS_SKEIN = Symbol.for('skein-server exit listener');
 
 const hooks = new Set<() => void>();
 const onExit = Object.assign(() => isLastListener() && runHooks(), { [IS_SKEIN]: true });
 
-/** Has `hook` called when this thread exits, before the hooks that were added earlier. Returns what removes it. */
+/**
+ * Registers `hook` to run when this thread exits. Hooks run in reverse order of registration. Returns a function that
+ * unregisters the hook.
+ */
 export function addExitHook(hook: () => void): () => void {
   if (hooks.size === 0) process.on('exit', onExit).on('newListener', onNewListener);
   hooks.add(hook);
@@ -34,8 +44,9 @@ export function createExitFlag(): Int32Array {
 }
 
 /**
- * Lets `thread` run its hooks when this thread exits. Node.js would terminate it without an 'exit' event. The flag also
- * tells of a thread that has ended since this thread's event loop last ran.
+ * Makes `thread` run its exit hooks when the calling thread exits, and blocks until it has. Node.js would otherwise
+ * terminate `thread` without an 'exit' event. `exitFlag` is also set if `thread` has exited since the caller's event
+ * loop last ran.
  */
 export function forwardExit(thread: Worker, exitFlag: Int32Array): void {
   const remove = addExitHook(() => {
@@ -45,7 +56,10 @@ export function forwardExit(thread: Worker, exitFlag: Int32Array): void {
   thread.once('exit', remove);
 }
 
-/** Raises the flag at the end of this worker thread. Call it before adding other hooks, so that it runs last. */
+/**
+ * Registers a hook that sets `exitFlag` when this worker thread exits. Call it before registering other hooks, so that
+ * it runs last.
+ */
 export function reportExit(exitFlag: Int32Array): void {
   addExitHook(() => {
     Atomics.store(exitFlag, 0, 1);
@@ -53,7 +67,7 @@ export function reportExit(exitFlag: Int32Array): void {
   });
 }
 
-/** Answers `forwardExit`: runs the hooks of this worker thread, and ends it. */
+/** Handles the request sent by `forwardExit`: runs the exit hooks of this worker thread, then exits the thread. */
 export function exitThread(): never {
   runHooks();
   process.exit();
@@ -70,7 +84,10 @@ function isLastListener(): boolean {
   return listeners.slice(listeners.indexOf(onExit) + 1).every((listener) => IS_SKEIN in listener);
 }
 
-/** Moves `onExit` behind a new listener. That takes a microtask, because Node.js adds the listener after this event. */
+/**
+ * Moves `onExit` after a newly added 'exit' listener. The move is deferred to a microtask, because Node.js emits
+ * 'newListener' before it adds the listener.
+ */
 function onNewListener(event: string | symbol): void {
   if (event !== 'exit') return;
   void Promise.resolve().then(() => {

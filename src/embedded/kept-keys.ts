@@ -1,8 +1,9 @@
 /**
- * Keeps all keys and definitions (such as those of search indexes) of a server, and puts them back.
+ * Implements `server.snapshot()` and `server.restore()`: copies all keys and definitions (such as those of search
+ * indexes) into memory, and restores them.
  *
- *   bytes    RESTORE | key | lifetime | value | key | lifetime | value | …       value: as DUMP returns it
- *   layout   for each key its database, and the offsets at which its three parts begin; one more offset for the end
+ *   bytes    RESTORE | key | TTL | value | key | TTL | value | …       value: in the format of DUMP
+ *   layout   per key: its database, and the offsets of its key, TTL and value; then the total length
  */
 
 import { copyOf } from '../../native-free-shm/bytes.ts';
@@ -21,14 +22,17 @@ import type { ServerSnapshot } from './program-api.ts';
 const RESTORE = Buffer.from('RESTORE');
 const WORDS_PER_KEY = 4;
 
-/** The data of KeptKeys without its class, which can be sent to another thread. */
+/** The fields of a KeySnapshot as a plain object, which can be sent to another thread. */
 export type KeptBytes = Pick<KeptKeys, 'bytes' | 'layout' | 'records'>;
 
-/** The kept data, outside the shards. It shares the bytes that it is given, and can be put back any number of times. */
+/**
+ * An in-memory copy of a server's data, stored outside the shards. The constructor does not copy `bytes`. A snapshot
+ * can be restored any number of times.
+ */
 export class KeptKeys implements ServerSnapshot {
   readonly bytes: Buffer;
   readonly layout: Float64Array;
-  /** The commands that create the definitions. Their words are latin1. */
+  /** The commands that recreate the definitions. Their arguments are latin1 strings. */
   readonly records: Definition['records'];
 
   constructor({ bytes, layout, records }: Omit<KeptBytes, 'bytes'> & { bytes: Uint8Array }) {
@@ -41,7 +45,7 @@ export class KeptKeys implements ServerSnapshot {
     return (this.layout.length - 1) / WORDS_PER_KEY;
   }
 
-  /** Yields a RESTORE command for each key. It reuses one object for all of them. */
+  /** Yields a RESTORE command for each key. The same object is reused for every command. */
   *commands(): Generator<DirectCommand> {
     const { bytes, layout, keys } = this;
     const args = new Args(WORDS_PER_KEY);
@@ -61,7 +65,9 @@ export class KeptKeys implements ServerSnapshot {
   }
 }
 
-/** Copies all live keys and the definitions under all latches. Lifetimes are kept as the time that is left now. */
+/**
+ * Copies all unexpired keys and all definitions while holding every latch. Expiry times are stored as remaining TTLs.
+ */
 export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
   const parts: Buffer[] = [RESTORE];
   const layout: number[] = [];
@@ -73,7 +79,7 @@ export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
     length += part.length;
   };
   await underAllLatchesSoon(running().access, () => {
-    // The server may have ended during the wait, and its memory is empty then.
+    // Call `running` again: if the server stopped while waiting for the latches, its memory is now empty.
     const { access, executor, host } = running();
     const { store } = executor.ctx.scripting!;
     store.sync();
@@ -85,11 +91,11 @@ export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
           const expiry = space.expiryOf(h);
           if (expiry !== NO_EXPIRY && expiry <= nowMs) return;
           space.key(h);
-          // An old record of CLIENT ONCE would let a request run again.
+          // Skip CLIENT ONCE sessions. Restoring an outdated session record would allow a request to run twice.
           if (isSessionKey(space.kBuf, space.kStart, space.kEnd)) return;
           layout.push(db);
           add(copyOf(space.kBuf, space.kStart, space.kEnd));
-          // The lifetime is relative, so the restored key lives as long as it has left now.
+          // Store a relative TTL (0 for none), so that the restored key gets the time to live that remains now.
           add(Buffer.from(String(expiry === NO_EXPIRY ? 0 : expiry - nowMs)));
           const { buf, pos } = payloadOf(space, h, false, EXACT_DIALECT);
           add(copyOf(buf, 0, pos));
@@ -99,7 +105,7 @@ export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
   return new KeptKeys({ bytes: joinBuffers(parts), layout: Float64Array.from(layout), records });
 }
 
-/** Replaces the server's data: flushes it, and restores what was kept. */
+/** Replaces the server's data with the snapshot: runs FLUSHALL, then recreates the definitions and keys. */
 export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<void> {
   return runDirectly(running, withFlush(kept));
 }

@@ -1,6 +1,6 @@
 /**
- * A worker in the acceptor's thread. Messages between the two are handed over as they are, in order, when the running
- * function has returned.
+ * Runs a worker on the acceptor's own thread. Messages between the acceptor and the worker are passed by reference, in
+ * order, in a microtask.
  */
 import type { Host } from '../env/host.ts';
 import { FEATURES } from '../features/list.ts';
@@ -10,10 +10,12 @@ import { WorkerThread } from '../server/worker/worker-thread.ts';
 
 function ignore(): void {}
 
-/** Stands in for a worker thread. The first message starts the worker; the event `exit` never comes. */
+/**
+ * Emulates a worker thread for the acceptor. The first message starts the worker. The 'exit' event is never emitted.
+ */
 export class LocalWorker implements WorkerLink {
   readonly isLocal = true;
-  /** The worker, or null until the acceptor has sent its memory. */
+  /** The worker, or null until the acceptor has sent the start message with the shared memory. */
   thread: WorkerThread | null = null;
   private readonly host: Host;
   /** The acceptor's listeners. */
@@ -41,19 +43,20 @@ export class LocalWorker implements WorkerLink {
 
   private start(memory: ThreadStart): void {
     const acceptor: AcceptorLink = {
-      // The worker stands still until it has its claim, so that message cannot wait.
+      // Deliver a `claim` message synchronously, because the worker blocks until the claim is granted.
       postMessage: (message) =>
         message.kind === 'claim' ? this.onMessage(message) : this.deliver(() => this.onMessage(message)),
       on: (_, listener) => {
         this.receive = listener;
       },
     };
-    // As when a thread dies, the acceptor writes the journals and then ends the server.
+    // Report a worker's exit like the crash of a thread: the acceptor writes the journals and then stops the server.
     const exit = (_: number, cause: string): never => {
       this.onError(new Error(cause));
       return this.host.exit(1, cause);
     };
-    // While a script keeps the thread busy, the acceptor cannot send anything.
+    // The last argument polls for messages during a long script. It finds none, because the acceptor shares this thread
+    // and cannot send any meanwhile.
     const thread = new WorkerThread(FEATURES, { ...this.host, exit }, memory, acceptor, () => undefined);
     this.thread = thread;
     this.host.atExit(() => {

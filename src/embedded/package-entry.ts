@@ -1,4 +1,4 @@
-/** What `import … from 'skein-server'` gives. Each file in exports/ is a subpath, which package.json names. */
+/** The main entry point, `import … from 'skein-server'`. Each file in exports/ is a subpath export of package.json. */
 export { ioredisOptions } from './adapters/ioredis-connector.ts';
 export { nodeRedisOptions } from './adapters/node-redis-path.ts';
 export { attach } from './attach/attach.ts';

@@ -1,6 +1,7 @@
 /**
- * Starts the threads of the library in the package, where it replaces src/env/new-thread.ts (build-library.ts). Their
- * code is text in a module, so a program's bundler takes it along unchanged, and no file is needed at run time.
+ * Starts the library's threads in the published package, where this file replaces src/env/new-thread.ts (see
+ * build-library.ts). The threads' code is stored as strings in a module, so an application's bundler includes it
+ * unchanged, and no file is needed at run time.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
@@ -9,9 +10,9 @@ import { limitsOfThreads } from '../env/thread-memory.ts';
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
 
 /**
- * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a
- * bundler would rewrite a function. The modules get their file names only for stack traces.
- * If the entry exports `runTask`, that gets the tasks of `newPool`, one after the other.
+ * The bootstrap code of each thread: a loader for CommonJS modules that are supplied as source strings. The loader is
+ * itself a string, because a bundler would rewrite a function. The modules' file names are used only in stack traces.
+ * If the entry module exports `runTask`, the loader passes it the tasks of `newPool` one at a time.
  */
 const LOADER = `
 const threads = process.getBuiltinModule('node:worker_threads');
@@ -40,8 +41,8 @@ if (runTask) threads.parentPort.on('message', (task) => {
 `;
 
 /**
- * Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of
- * the thread.
+ * Starts a thread that runs `workers/<name>.ts`. Throws if the thread cannot be created. Later failures are emitted as
+ * 'error' events of the thread.
  */
 export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const code = require('./thread-code.cjs');
@@ -52,7 +53,10 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
   return new Worker(LOADER, { ...withoutProgramOptions(), ...options, resourceLimits, eval: true, workerData });
 }
 
-/** Stands in for piscina, which finds its own files by their paths. This pool has one thread, whatever is asked for. */
+/**
+ * Replaces piscina, which locates its own files by path and so cannot be bundled. This pool always has exactly one
+ * thread, whatever size `options` requests.
+ */
 export function newPool<Task, Result>(name: string, options: PoolOptions): ThreadPool<Task, Result> {
   const { workerData, resourceLimits } = options;
   const thread = newThread(name, { name: `skein-${name}`, workerData, resourceLimits, trackUnmanagedFds: false });
@@ -84,8 +88,9 @@ export function newPool<Task, Result>(name: string, options: PoolOptions): Threa
 }
 
 /**
- * Threads inherit the options of the program: its preloads and loaders would run in each of them, and may fail there.
- * Under the permission model they must inherit, because the options are the permissions.
+ * Returns Worker options that prevent a thread from inheriting the application's Node.js options. Otherwise the
+ * application's preloads and loaders would run in every thread, and could fail there. Under the permission model the
+ * options must be inherited, because they grant the permissions.
  */
 function withoutProgramOptions(): WorkerOptions {
   return process.permission === undefined ? { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } } : {};

@@ -1,121 +1,253 @@
-/** The types of the package's API. The package ships them, with all that this file imports. */
+/** The public types of the package. They are published together with everything that this file imports. */
 import type { Db } from './db/db-api.ts';
 import type { ReplicaOptions, SkeinReplica } from './replica/replica-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
+/**
+ * The options of `createServer()`: every setting of skein.conf under its own name, plus the options below.
+ *
+ * @example
+ * const server = await createServer({
+ *   port: 6380,
+ *   maxmemory: '64mb',
+ *   'maxmemory-policy': 'allkeys-lru',
+ *   log: (line) => process.stdout.write(line),
+ * });
+ */
 export interface ServerOptions extends ServerSettings {
-  /** Gets each line of the log. Without it and without `logfile` there is none. */
+  /** Called with each line of the server log. By default nothing is logged, unless `logfile` is set. */
   log?: (line: string) => void;
   /**
-   * Runs the server in a thread of its own, which answers while your code computes. It starts later and takes more
-   * memory, but commands take none of your thread's time. Default: false.
+   * Runs the server on a dedicated worker thread, so that it keeps serving clients while your code blocks the event
+   * loop, and their commands use none of your thread's time. Startup is slower and needs more memory.
+   *
+   * @default false
    */
   ownThread?: boolean;
   /**
-   * With 'fake-timers' the server's time follows the fake timers of Vitest, Jest, node:test or Sinon whenever they
-   * replace `Date`, and is the system's otherwise. Default: 'system'.
+   * The source of the server's time. With 'fake-timers', the server follows the fake timers of Vitest, Jest, node:test
+   * or Sinon whenever they replace `Date`, and uses the system clock otherwise.
+   *
+   * @default 'system'
    */
   clock?: 'system' | 'fake-timers';
   /**
-   * If another process has opened `dir` first: the ms for which it may be silent, because its event loop is blocked,
-   * before calls fail. Default: 5000.
+   * Applies if another process already owns `dir`: how long, in milliseconds, that process may be unresponsive (for
+   * example because its event loop is blocked) before calls fail with `SKEIN_OWNER_TIMEOUT` or `SKEIN_OUTCOME_UNKNOWN`.
+   *
+   * @default 5000
    */
   ownerTimeout?: number;
-  /** How a server with `replicaof` waits for its master. */
+  /** Controls how a server created with `replicaof` waits for its master. Requires `replicaof`. */
   replica?: ReplicaOptions;
 }
 
+/**
+ * A running server, as returned by `createServer()`. Close it with `close()` or `await using`.
+ *
+ * @example
+ * await using server = await createServer();
+ * server.db.set('greeting', 'hello'); // directly, without a client
+ * const client = new Redis(server.url); // or with any Redis client
+ */
 export interface SkeinServer extends AsyncDisposable {
   /**
-   * For any client: `redis://127.0.0.1:49152`, with the password if `requirepass` is set. It throws with `port: false`.
+   * The connection URL for any Redis client, such as `redis://127.0.0.1:49152`. It includes the password if
+   * `requirepass` is set.
+   *
+   * @throws `SKEIN_INVALID_STATE` if the server does not listen on a port (`port: false`).
    */
   readonly url: string;
+  /** The IP address at which clients reach the server: `127.0.0.1` unless `bind` is set. */
   readonly host: string;
+  /** The TCP port that the server listens on, or 0 with `port: false`. */
   readonly port: number;
-  /** The data, with a synchronous method for each command: `db.set('k', 'v', { ex: 60 })`. */
+  /**
+   * Database 0, with a synchronous method for each command.
+   *
+   * @example
+   * server.db.set('session:7', 'ada', { ex: 60 });
+   * server.db.get('session:7'); // 'ada'
+   */
   readonly db: Db;
-  /** The link to the master, or null if the server was created without `replicaof`. */
+  /** The status and events of replication, or null if the server was created without `replicaof`. */
   readonly replica: SkeinReplica | null;
+  /** Controls the server's time, for example to test key expiry without waiting. */
   readonly clock: ServerClock;
-  /** Resolves when the server has ended. Rejects with the cause if it ended by itself because of a failure. */
+  /**
+   * Resolves when the server has stopped. Rejects with `SKEIN_SERVER_FAILED` if a failure stopped it. If the server
+   * fails and this property was never read, a process warning is emitted.
+   *
+   * @example
+   * server.closed.catch((error) => console.error('The server failed:', error.message));
+   */
   readonly closed: Promise<void>;
   /**
-   * Opens a connection without a socket: write commands in RESP, and read the replies. The server treats it like any
-   * other client, also in its limits and its login. Throws if the server has ended.
+   * Opens a connection that needs no TCP port. Write RESP commands to the stream and read the replies from it. The
+   * server treats the connection like any other client, including authentication and client limits.
+   *
+   * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
+   * @example
+   * const stream = server.connect();
+   * stream.on('data', (reply) => console.log(String(reply))); // +PONG
+   * stream.write('PING\r\n');
    */
   connect(): import('node:stream').Duplex;
   /**
-   * Returns what a worker thread needs for `attach()`. Pass it as `workerData` or in a message, to any number of
-   * threads and without a transfer list. Throws SKEIN_SERVER_CLOSED if the server has ended.
+   * Returns the handle that a worker thread passes to `attach()`. Send it as `workerData` or in a message, to any
+   * number of threads. No transfer list is needed.
+   *
+   * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
+   * @throws `SKEIN_UNSUPPORTED_RUNTIME` on Bun and Deno.
+   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @example
+   * new Worker('./worker.js', { workerData: server.share() });
    */
   share(): SharedServer;
-  /** Deletes all keys of all databases and, as FLUSHALL does, all search indexes. */
+  /**
+   * Deletes all keys in all databases and all search indexes, like FLUSHALL.
+   *
+   * @throws `SKEIN_SERVER_CLOSED` if the server is closed, or `READONLY` on a read-only replica.
+   * @example
+   * beforeEach(() => server.flush());
+   */
   flush(): Promise<void>;
-  /** Keeps all keys and search indexes as they are now, for `restore`. */
+  /**
+   * Takes an in-memory copy of all keys and search index definitions, for use with `restore()`. No file is written.
+   *
+   * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
+   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @example
+   * server.db.hset('user:1', { name: 'Ada' });
+   * const fixture = await server.snapshot();
+   */
   snapshot(): Promise<ServerSnapshot>;
   /**
-   * Replaces all keys and search indexes by those of a snapshot, which may come from another server. Keys that expire
-   * live as long as they had to live at the time of the snapshot. Connections, settings and functions stay as they are.
+   * Replaces all keys and search indexes with those of a snapshot, which may come from another server. Each key gets
+   * the time to live that it had when the snapshot was taken. Connections, settings and functions are not affected.
+   *
+   * @throws `SKEIN_INVALID_ARGUMENT` if `snapshot` is not a result of `snapshot()`.
+   * @throws `SKEIN_SERVER_CLOSED` if the server is closed, or `READONLY` on a read-only replica.
+   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @example
+   * const fixture = await server.snapshot();
+   * beforeEach(() => server.restore(fixture));
    */
   restore(snapshot: ServerSnapshot): Promise<void>;
-  /** Disconnects all clients and gives everything back. With a journal or save points, the data is on disk then. */
+  /**
+   * Waits for pending non-blocking `db.async` calls, disconnects all clients, and releases the server's ports, threads
+   * and files. If the AOF or save points are enabled, the data is on disk when the promise resolves. Calling it again
+   * is harmless.
+   *
+   * @throws `SKEIN_SAVE_FAILED` if the data could not be saved. The server is closed nevertheless.
+   * @example
+   * afterAll(() => server.close());
+   */
   close(): Promise<void>;
 }
 
 /**
- * The server's time. Each change resolves when the server has done what is due by then. A step forward lets time pass:
- * keys expire, and blocked commands end at their timeouts. A step back changes only the date, and what has expired
- * stays gone.
+ * Controls the server's time. Each change resolves once the server has processed everything that became due. Moving the
+ * clock forward expires keys and times out blocked commands. Moving it backward changes only the date: expired keys do
+ * not return.
+ *
+ * In a process that joined another process's `dir`, every change rejects with `SKEIN_INVALID_STATE`.
+ *
+ * @example
+ * server.db.set('session', 'ada', { ex: 60 });
+ * await server.clock.advance(61_000);
+ * server.db.get('session'); // null
  */
 export interface ServerClock {
-  /** Unix time in ms. */
+  /** Returns the server's current Unix time in milliseconds. */
   now(): number;
-  /** Lets `ms` pass at once. Rejects with a RangeError if it is negative. */
+  /**
+   * Moves the clock forward by `ms` milliseconds, without waiting.
+   *
+   * @throws `SKEIN_OUT_OF_RANGE` (a RangeError) if `ms` is negative or the result is not a valid date.
+   * @example
+   * await server.clock.advance(24 * 3600 * 1000); // one day
+   */
   advance(ms: number): Promise<void>;
-  /** Sets the date, given as a Date or as Unix time in ms. The clock runs on from there, unless it is frozen. */
+  /**
+   * Sets the clock to a Date or a Unix time in milliseconds. The clock keeps running from there, unless it is frozen.
+   *
+   * @throws `SKEIN_OUT_OF_RANGE` (a RangeError) if `time` is invalid or before 1970.
+   * @example
+   * await server.clock.set(new Date('2030-01-01T00:00:00Z'));
+   */
   set(time: number | Date): Promise<void>;
-  /** Stops the clock, now or at `time`. Only `advance` and `set` move it then. */
+  /**
+   * Stops the clock at `time` (a Date or a Unix time in milliseconds), or by default at the current time. Only
+   * `advance()` and `set()` move a frozen clock.
+   *
+   * @throws `SKEIN_OUT_OF_RANGE` (a RangeError) if `time` is invalid or before 1970.
+   * @example
+   * await server.clock.freeze();
+   * server.db.set('k', 'v', { px: 500 });
+   * server.db.pttl('k'); // exactly 500
+   */
   freeze(time?: number | Date): Promise<void>;
-  /** Lets a frozen clock run on from the time that it shows. */
+  /** Restarts a frozen clock from the time at which it stands. */
   unfreeze(): Promise<void>;
-  /** Undoes all of the above: the time is that of the system, or of the fake timers, again. */
+  /**
+   * Undoes `advance()`, `set()` and `freeze()`, so that the server follows the system clock or the fake timers again.
+   */
   reset(): Promise<void>;
 }
 
-/** A server as other threads of the process know it. It has no methods: give it to `attach()`. */
+/**
+ * An opaque handle to a server, returned by `server.share()`. Send it to a worker thread of the same process, and pass
+ * it to `attach()` there.
+ */
 export interface SharedServer {
-  /** The version of the package. */
+  /** The version of skein-server that created the handle. `attach()` requires the same version. */
   readonly skein: string;
 }
 
-/** The keys of a server at one moment. */
+/** An in-memory copy of a server's data, returned by `server.snapshot()` and accepted by `server.restore()`. */
 export interface ServerSnapshot {
+  /** The number of keys in the snapshot, across all databases. */
   readonly keys: number;
 }
 
-/** Options that connect ioredis to a server without a socket. */
+/** The ioredis options returned by `ioredisOptions()`, which connect a client to the server without a socket. */
 export interface IoredisOptions {
-  /** ioredis asks for a class with private members, which no other type than `never` can stand for. */
+  /**
+   * The custom connector for ioredis. The instance type is `never` because ioredis expects a class with private
+   * members, to which no other type is assignable.
+   */
   Connector: new (
     options: unknown,
   ) => never;
 }
 
-/** Options that connect node-redis to a server without TCP. */
+/** The node-redis options returned by `nodeRedisOptions()`, which connect a client to the server without TCP. */
 export interface NodeRedisOptions {
+  /** The path of the server's private Unix socket, or of its named pipe on Windows. */
   socket: { path: string; tls: false };
 }
 
-/**
- * Options of redis-memory-server that have a meaning here. There is no program, so `binary` and `spawn` are ignored.
- */
+/** The options of the redis-memory-server package that `RedisMemoryServer` accepts. */
 export interface RedisMemoryServerOptions {
+  /**
+   * `port` is the preferred TCP port; a free port is used if it is omitted or in use. `ip` is the address to bind, by
+   * default `127.0.0.1`. `args` contains redis-server arguments, such as `['--requirepass', 'secret']`.
+   */
   instance?: { port?: number | null; ip?: string; args?: string[] };
+  /** Ignored, because no binary is downloaded. */
   binary?: object;
+  /** Ignored, because no process is spawned. */
   spawn?: object;
+  /**
+   * Starts the server immediately instead of on first use.
+   *
+   * @default false
+   */
   autoStart?: boolean;
 }
 
+/** The IP address and TCP port of a running `RedisMemoryServer`. */
 export interface RedisInstance {
   ip: string;
   port: number;

@@ -1,4 +1,4 @@
-/** The API of the package redis-memory-server 0.17, with a server in this process in place of a downloaded program. */
+/** Implements the API of redis-memory-server 0.17 with an embedded server instead of a downloaded binary. */
 import { parseCommandLine } from '../config/settings-parser.ts';
 import { fromByteString, splitWords } from '../config/settings-words.ts';
 import { createServer } from './embedded-server.ts';
@@ -6,28 +6,49 @@ import { skeinError } from './errors.ts';
 import type { RedisInstance, RedisMemoryServerOptions, SkeinServer } from './program-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
-/** The API of the package redis-memory-server. */
+/**
+ * A drop-in replacement for the redis-memory-server package. It runs a server in this process, so nothing is
+ * downloaded, compiled or spawned. The server starts on first use.
+ *
+ * @example
+ * const server = new RedisMemoryServer();
+ * const client = new Redis(await server.getPort(), await server.getHost());
+ * await client.set('greeting', 'hello');
+ * client.disconnect();
+ * await server.stop();
+ */
 export class RedisMemoryServer {
   private readonly options: RedisMemoryServerOptions;
   private running: Promise<RedisInstance> | null = null;
   private instance: RedisInstance | false = false;
   private server: SkeinServer | null = null;
-  /** The port, which is kept so that a server that starts again has the same one. */
+  /** The preferred port. It is remembered after startup, so that a restarted server uses the same port. */
   private port: number;
 
   constructor(options: RedisMemoryServerOptions = {}) {
     this.options = options;
     this.port = options.instance?.port ?? 0;
-    // The methods that wait for the start reject with its error.
+    // Ignore a startup error here. The methods that await the startup reject with it.
     if (options.autoStart === true) this.start().catch(() => {});
   }
 
+  /**
+   * Creates an instance. With `autoStart: true`, resolves once the server has started.
+   *
+   * @example
+   * const server = await RedisMemoryServer.create({ autoStart: true });
+   */
   static async create(options: RedisMemoryServerOptions = {}): Promise<RedisMemoryServer> {
     const server = new RedisMemoryServer({ ...options, autoStart: false });
     if (options.autoStart === true) await server.start();
     return server;
   }
 
+  /**
+   * Starts the server, and resolves with true.
+   *
+   * @throws `SKEIN_INVALID_STATE` if the server has already been started, and any error of `createServer()`.
+   */
   async start(): Promise<boolean> {
     if (this.running !== null) throw skeinError('SKEIN_INVALID_STATE', 'The server has been started already');
     this.running = this.run();
@@ -38,7 +59,8 @@ export class RedisMemoryServer {
   private async run(): Promise<RedisInstance> {
     const { ip = '127.0.0.1', args = [] } = this.options.instance ?? {};
     const startAt = (port: number) => createServer({ appendonly: false, ...settingsOfArguments(args), bind: ip, port });
-    // As in that package, the port is only a wish. Test files that run at the same time often name the same one.
+    // As in redis-memory-server, fall back to a free port if the requested port is in use. Test files that run in
+    // parallel often request the same port.
     this.server = await startAt(this.port).catch((error: Error) => {
       if (!error.message.includes(`Failed listening on port ${this.port} `)) throw error;
       return startAt(0);
@@ -47,6 +69,7 @@ export class RedisMemoryServer {
     return { ip, port: this.port };
   }
 
+  /** Stops the server if it was started, and resolves with true. The server can be started again afterwards. */
   async stop(): Promise<boolean> {
     if (this.running === null) return true;
     await this.running;
@@ -61,19 +84,23 @@ export class RedisMemoryServer {
     return this.instance;
   }
 
+  /** Starts the server if necessary, and resolves with its address. */
   async ensureInstance(): Promise<RedisInstance> {
     if (this.running === null) await this.start();
     return this.running!;
   }
 
+  /** An alias of `getIp()`. */
   getHost(): Promise<string> {
     return this.getIp();
   }
 
+  /** Starts the server if necessary, and resolves with its IP address. */
   async getIp(): Promise<string> {
     return (await this.ensureInstance()).ip;
   }
 
+  /** Starts the server if necessary, and resolves with its TCP port. */
   async getPort(): Promise<number> {
     return (await this.ensureInstance()).port;
   }

@@ -1,17 +1,17 @@
-/** How a server shows where it listens. */
+/** Formats a server's address for `server.url` and `console.log`. */
 import { inspect } from 'node:util';
 import { addressText } from '../env/addresses.ts';
 import { noPortError } from './errors.ts';
 import type { SkeinServer } from './program-api.ts';
 
-/** Returns the URL for clients. Throws if `port` is 0. `password` is '' if there is none. */
+/** Returns the `redis://` URL for clients. Throws SKEIN_INVALID_STATE if `port` is 0. Pass '' for no password. */
 export function urlOf(host: string, port: number, password: string): string {
   if (port === 0) throw noPortError();
   const user = password === '' ? '' : `:${encodeURIComponent(password)}@`;
   return `redis://${user}${addressText(host, port)}`;
 }
 
-/** Lets `console.log(server)` print one line, without the server's parts and without its password. */
+/** Makes `console.log(server)` print one line with the address, instead of the server's internals and password. */
 export function inspectBriefly(server: SkeinServer): void {
   const value = (): string => {
     const { host, port } = server;

@@ -1,10 +1,12 @@
 /**
- * `server.clock`, in the program's thread. It decides what time it is, and writes that into the SharedClock:
+ * Implements `server.clock` on the application's thread. It computes the server's time and writes it to the
+ * SharedClock:
  *
- *   the time at which it was frozen,   or else   (the fake `Date.now()` or the system's time) + what `set` and `advance` have added
+ *   if frozen:   the time at which the clock was frozen
+ *   otherwise:   (the fake `Date.now()` or the system time) + the offset from `set` and `advance`
  *
- * Fake timers are only read. The server never sets one, so `runAllTimers()` ends and `getTimerCount()` counts only
- * those of the test.
+ * Fake timers are only read. The server never schedules a fake timer, so `runAllTimers()` terminates and
+ * `getTimerCount()` counts only the test's own timers.
  */
 import { clearTimeout, isBuiltIn, realNow, setTimeout } from '../env/real-time.ts';
 import { skeinError } from './errors.ts';
@@ -12,37 +14,40 @@ import type { ServerClock, ServerOptions } from './program-api.ts';
 import type { SharedClock } from './shared-clock.ts';
 
 /**
- * No library announces that its fake time has moved. Each command looks at it, and between commands a timer does, at
- * these intervals.
+ * The intervals for polling the fake time between commands, while fake timers are installed (`fake`) and while they are
+ * not (`real`). Polling is needed because no fake timer library signals a change. Each command also reads the fake
+ * time.
  */
 const POLL_MS = { fake: 2, real: 50 };
-/** The latest time that a Date can show. */
+/** The maximum time value of a Date. */
 const MAX_TIME_MS = 8.64e15;
 
-/** The server, which may be in another thread. */
+/** The server's side of a clock change. The server may run on another thread. */
 export interface ClockListener {
-  /** Resolves when the commands that clients in the program's thread have already sent have begun. */
+  /** Resolves when the server has started the commands that clients on the application's thread have already sent. */
   beforeChange(): Promise<void>;
   onChange(): void;
-  /** Resolves when the server has done what is due. */
+  /** Resolves when the server has fired the timers and expired the keys that became due. */
   afterChange(): Promise<void>;
 }
 
-/** Returns true if the option `clock` asks for the fake timers. Throws if it has an unknown value. */
+/** Returns true if the `clock` option is 'fake-timers'. Throws SKEIN_INVALID_OPTION for an unknown value. */
 export function followsFakeTimers(option: ServerOptions['clock'] = 'system'): boolean {
   if (option === 'system' || option === 'fake-timers') return option === 'fake-timers';
   throw skeinError('SKEIN_INVALID_OPTION', `The option clock must be 'system' or 'fake-timers', not ${String(option)}`);
 }
 
-/** Implements ServerClock. It is the only writer of its SharedClock, and tells `server` of each change. */
+/** Implements ServerClock. It is the only writer of its SharedClock, and notifies `server` of each change. */
 export class ProgramClock implements ServerClock {
   private readonly shared: SharedClock;
   private readonly server: ClockListener;
   private offsetMs = 0;
   private frozenMs: number | null = null;
-  /** The last reading of the fake timers, or null if there were none. */
+  /** The last time read from the fake timers, or null if no fake timers were installed. */
   private fakeMs: number | null = null;
-  /** The last `Date.now` that was found to be a built-in function, and the last that was not. */
+  /**
+   * Cache the results of `isBuiltIn`: the last `Date.now` that was a built-in function, and the last one that was not.
+   */
   private builtInNow = realNow;
   private fakeNow: (() => number) | null = null;
 
@@ -51,7 +56,7 @@ export class ProgramClock implements ServerClock {
     this.server = server;
   }
 
-  /** Follows the fake timers of this thread, whenever there are any, until `closed` settles. */
+  /** Makes the clock follow this thread's fake timers whenever they are installed, until `closed` settles. */
   followFakeTimers(closed: Promise<void>): void {
     let timer: NodeJS.Timeout;
     const poll = (): void => {
@@ -72,13 +77,13 @@ export class ProgramClock implements ServerClock {
     const fakeMs = Number.isFinite(readingMs) ? readingMs : null;
     if (fakeMs === this.fakeMs) return;
     this.fakeMs = fakeMs;
-    // The way back from a fake date to the real one is not time that has passed.
+    // Switching from the fake time back to the real time does not count as elapsed time.
     this.publish(fakeMs !== null);
   }
 
-  /** Returns no number if `Date.now` is the real one, or a mock that has no time to give. */
+  /** Returns the fake time in ms, or NaN if `Date.now` is the built-in function or a mock that returns no time. */
   private readFakeDate(): number {
-    // Under `jest.spyOn(global, 'Date')` there is no `now`.
+    // `Date.now` is undefined under `jest.spyOn(global, 'Date')`.
     const now = globalThis.Date?.now;
     if (now === this.builtInNow || typeof now !== 'function') return Number.NaN;
     if (now !== this.fakeNow && isBuiltIn(now)) {
@@ -89,7 +94,7 @@ export class ProgramClock implements ServerClock {
     try {
       return Math.floor(Date.now());
     } catch {
-      // The test wants its own code to fail for reading the date. The server has the system's time then.
+      // A test can mock `Date.now` to throw, to detect calls from the code under test. Fall back to the system time.
       return Number.NaN;
     }
   }
@@ -105,7 +110,10 @@ export class ProgramClock implements ServerClock {
     this.server.onChange();
   }
 
-  /** Makes a change between the commands that were sent before the call and those that are sent after its result. */
+  /**
+   * Applies a clock change with `run`. Commands sent before this call see the old time, and commands sent after it
+   * resolves see the new time. With `passes`, a forward step counts as elapsed time.
+   */
   private async change(passes: boolean, run: () => void): Promise<void> {
     await this.server.beforeChange();
     this.shared.beforeReading?.();

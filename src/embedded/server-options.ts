@@ -1,5 +1,5 @@
-/** Turns the options of createServer into settings. */
-// The list adds the settings of the features to the table.
+/** Converts the options of createServer into settings. */
+// Imported for its side effect: the feature list adds the features' settings to the settings table.
 import '../features/list.ts';
 import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,10 @@ import { skeinError } from './errors.ts';
 import type { ExplicitSettings } from './join/shared-settings.ts';
 import type { ServerSettings } from './server-settings.ts';
 
-/** The defaults that differ from those of a server without a configuration file. With them, nothing is written. */
+/**
+ * The defaults that differ from those of a standalone server without a configuration file. With these defaults no file
+ * is written.
+ */
 const DEFAULTS = {
   appendonly: 'no',
   save: '',
@@ -29,29 +32,29 @@ const DEFAULTS = {
   'io-backend': 'node',
 };
 /**
- * Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles
- * signals and reports to the init system itself.
+ * Settings that an embedded server rejects. It always has one worker, on the application's event loop, and the
+ * application itself handles signals and notifies the init system.
  */
 export const WITHOUT_MEANING: readonly string[] = [
   ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
 /**
- * These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to
- * `dir`.
+ * These settings, and settings with `namesFile` or `fileOf`, are paths. They are resolved against the application's
+ * working directory, not against `dir`.
  */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
-/** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it. */
+/** The default of `dir`: a nonexistent directory with an unguessable name, so that no data is loaded from it. */
 const NO_DIRECTORY = join(tmpdir(), NO_DIRECTORY_PREFIX + randomHex(8));
 
-/** Returns true if a name begins with `raft`, whether or not there is such a setting. */
+/** Returns true if `name` starts with `raft`, whether or not such a setting exists. */
 export function isForRaft(name: string): boolean {
   return name.startsWith('raft');
 }
 
 /**
- * Returns the settings for these options, and for those that the last owner of the directory had. Throws TypeError if
- * an option is unknown or has a bad value.
+ * Builds the settings from the defaults, `options`, and the settings `inherited` from the previous owner of the
+ * directory, in increasing precedence. Throws SKEIN_INVALID_OPTION if an option is unknown or has an invalid value.
  */
 export function settingsOf(options: ServerSettings, inherited: ExplicitSettings = []): LoadedSettings {
   const values = new Map<SettingName, SettingValue>();
@@ -98,9 +101,10 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
 }
 
 /**
- * A program that names a directory expects its data there after a restart. A replica gets its data from the master
- * instead. Save points replace the journal only where there can be none: a program that added them later would
- * otherwise start without its data.
+ * Returns true if `appendonly` defaults to yes. That is the case if `dir` is given, because the application then
+ * expects its data to survive a restart. A replica is exempt, because it gets its data from the master. Save points
+ * replace the AOF only on runtimes that cannot write an AOF. Otherwise an application that added `save` later would
+ * start without its data.
  */
 function keepsDataByDefault(
   given: ReadonlyMap<SettingName, unknown>,
@@ -119,7 +123,7 @@ function parse(
 ): SettingValue {
   const { name, codec } = setting;
   let value = values.get(name) as SettingValue;
-  // Each element is a line of a configuration file.
+  // Each array element is parsed like one line of a configuration file.
   for (const [i, text] of (Array.isArray(given) ? given : [wordOf(given as string | number | boolean)]).entries()) {
     const isPath = text !== '' && (setting.namesFile === true || setting.fileOf !== undefined || PATHS.includes(name));
     const path = isPath ? resolve(text) : text;

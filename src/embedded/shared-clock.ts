@@ -1,14 +1,14 @@
 /**
- * The time of an embedded server, for every thread that reads its keys: the system's clocks, and a few shared words
- * that say how the server's time differs from them. Only the program's thread writes the words (server-clock.ts).
+ * The clock of an embedded server, shared by every thread that reads its keys. It consists of the system clocks and a
+ * few shared words that store how the server's time differs from them. Only the application's thread writes the words
+ * (server-clock.ts).
  *
- *   wall        the date, by which keys expire. It can be set, and stands still while the clock is frozen
- *   monotonic   timeouts of blocked commands, pauses, ages. It follows the steps forward, and stands still with the
- *               date
- *   uptime      housekeeping and time slices. It follows the steps forward, and never stands still
+ *   wall        the date, used for key expiry. It can be set, and stops while the clock is frozen
+ *   monotonic   for timeouts of blocked commands, pauses and ages. It includes forward steps, and stops while frozen
+ *   uptime      for maintenance and time slices. It includes forward steps, and never stops
  *
- * Invariant: the version is odd while the words change. A reader never waits for the writer: until then it keeps the
- * words that it has.
+ * Invariant: the words are protected by a sequence lock, whose version is odd during a write. A reader never waits for
+ * the writer: it uses its previous copy of the words until the write is complete.
  */
 
 import { performance } from 'node:perf_hooks';
@@ -17,26 +17,26 @@ import type { Clock } from '../env/clock.ts';
 import { realNow } from '../env/real-time.ts';
 
 const { timeOrigin } = performance;
-/** The ms since the start of the thread. No step of a clock changes it. */
+/** Returns the real time in ms since the thread started. Changes of `server.clock` do not affect it. */
 export const realUptime = performance.now.bind(performance);
 
 /**
- * The indexes of the words, in ms. While the clock is frozen WALL and MONOTONIC are times; otherwise they are offsets
- * from the system's.
+ * Indexes of the shared Float64 words. While the clock is frozen, WALL and MONOTONIC are absolute times in ms;
+ * otherwise they are offsets from the system clocks. SKIPPED is the sum of all forward steps.
  */
 const IS_FROZEN = 0;
 const WALL = 1;
 const MONOTONIC = 2;
 const SKIPPED = 3;
 const WORDS = 4;
-/** The words lie behind the version. */
+/** The byte offset of the words, which follow the Int32 version. */
 const WORDS_OFFSET = 8;
 
-/** One thread's view of the clock. All times are in ms; without `memory` it begins as the system's clock. */
+/** One thread's view of the clock. All times are in ms. Without `memory`, a new clock starts at the system time. */
 export class SharedClock implements Clock {
-  /** Another thread gets the same time with `new SharedClock(memory)`. */
+  /** Pass this to `new SharedClock(memory)` on another thread to read the same clock there. */
   readonly memory: SharedArrayBuffer;
-  /** Called before each reading. In the program's thread it looks at the fake timers. */
+  /** Called before each read of the clock. On the application's thread it polls the fake timers. */
   beforeReading: (() => void) | null = null;
   private readonly version: Int32Array;
   private readonly shared: Float64Array;
@@ -61,8 +61,8 @@ export class SharedClock implements Clock {
 
   private read(): Float64Array {
     this.beforeReading?.();
-    // An atomic load is a call. A thread that has heard of a change, by any message or lock, sees it with a plain one,
-    // too.
+    // Check the version with a plain load, because Atomics.load costs a call. A thread that was notified of a change
+    // through any message or lock is synchronized with the writer, so a plain load sees the new version.
     if (this.version[0] === this.wordsVersion) return this.words;
     const version = Atomics.load(this.version, 0);
     const words = this.shared.slice();
@@ -72,8 +72,8 @@ export class SharedClock implements Clock {
   }
 
   /**
-   * Sets the date to the Unix time `wallMs`. If `passes`, a step forward also counts as time that has passed. `realMs`
-   * is the system time from which the caller has computed `wallMs`: a second reading could shorten the step.
+   * Sets the date to the Unix time `wallMs`. If `passes` is true, a forward step also counts as elapsed time. `realMs`
+   * is the system time from which the caller computed `wallMs`; reading the system clock again could shorten the step.
    */
   write(wallMs: number, isFrozen: boolean, passes: boolean, realMs = realNow()): void {
     const { shared } = this;

@@ -1,11 +1,11 @@
-/** Makes failures of an embedded server come early and loudly. */
+/** Validates options before startup, and makes sure that failures of an embedded server are reported. */
 import { isError } from '../env/thrown.ts';
 import { type CodedError, skeinError } from './errors.ts';
 import type { ServerOptions, SkeinServer } from './program-api.ts';
 
 /**
- * Throws for what a program without types can get wrong, and what would otherwise be ignored or become the text of a
- * setting.
+ * Throws SKEIN_INVALID_OPTION if an option has the wrong JavaScript type. Without this check, such a value from untyped
+ * code would be ignored or converted to a string.
  */
 export function checkOptionTypes(options: ServerOptions): void {
   const refuse = (message: string): never => {
@@ -24,8 +24,8 @@ export function checkOptionTypes(options: ServerOptions): void {
 }
 
 /**
- * Throws if the options need a thread that this process may not start. A save would otherwise fail only when the server
- * closes.
+ * Throws SKEIN_UNSUPPORTED_RUNTIME if the options require a worker thread and the Node.js permission model forbids
+ * workers. Without this check, saving would fail only when the server closes.
  */
 export function checkThreadsAllowed({ ownThread, dir }: ServerOptions): void {
   if (process.permission?.has('worker') !== false || (ownThread !== true && dir === undefined)) return;
@@ -36,7 +36,10 @@ export function checkThreadsAllowed({ ownThread, dir }: ServerOptions): void {
   );
 }
 
-/** Returns the error with which `createServer` rejects. One that blames the options or the runtime stays as it is. */
+/**
+ * Converts a startup failure into the error with which `createServer` rejects. Errors with a specific SKEIN_ code, such
+ * as SKEIN_INVALID_OPTION, are unchanged. All others get the code SKEIN_START_FAILED.
+ */
 export function startError(thrown: unknown): unknown {
   const { code = '', message = String(thrown) } = isError(thrown) ? (thrown as Partial<CodedError>) : {};
   if (code === 'SKEIN_SERVER_FAILED') return Object.assign(thrown as Error, { code: 'SKEIN_START_FAILED' });
@@ -44,8 +47,8 @@ export function startError(thrown: unknown): unknown {
 }
 
 /**
- * Emits a warning if the server fails and the program has never looked at `closed`. An unhandled rejection would end
- * the program.
+ * Emits a process warning if the server fails and the application has never read `server.closed`. A warning is used
+ * because an unhandled rejection would terminate the application.
  */
 export function warnIfUnwatched(server: SkeinServer): void {
   const { closed } = server;

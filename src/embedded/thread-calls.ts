@@ -1,4 +1,4 @@
-/** What a program and its server say to each other if the server has a thread of its own. */
+/** The messages between the application and a server with `ownThread`, and the server thread's handler for them. */
 import type { MessagePort } from 'node:worker_threads';
 import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
@@ -9,7 +9,7 @@ import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
 import { SharedClock } from './shared-clock.ts';
 
-/** A call of a server's method by the program. */
+/** A server method that the application calls on the server's thread. */
 export type Call =
   | { kind: 'flush' }
   | { kind: 'snapshot' }
@@ -18,7 +18,7 @@ export type Call =
   | { kind: 'after-clock-change' }
   | { kind: 'close' };
 
-/** The messages from the program to the server's thread. Only calls are answered. */
+/** Messages from the application to the server's thread. Only `call` messages get a response. */
 export type ToThread =
   | { kind: 'call'; number: number; call: Call }
   | { kind: 'connect'; port: MessagePort }
@@ -26,7 +26,7 @@ export type ToThread =
   | { kind: 'clock-changed' }
   | ExitRequest;
 
-/** What the thread gets at its start. */
+/** The `workerData` of the server's thread. */
 export interface ThreadData {
   readonly exitFlag: Int32Array;
   options: ServerOptions;
@@ -37,7 +37,7 @@ export interface ThreadData {
   clock: SharedArrayBuffer;
 }
 
-/** The messages from the server's thread to the program. `number` is that of the call that is answered. */
+/** Messages from the server's thread to the application. `number` identifies the call that a response belongs to. */
 export type FromThread =
   | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
   | { kind: 'address'; host: string; port: number; url: string }
@@ -46,7 +46,10 @@ export type FromThread =
   | ({ kind: 'ended' } & SentError)
   | { kind: 'log'; line: string };
 
-/** Runs a server in this thread. The thread ends with it. */
+/**
+ * Runs a server on this thread and serves the application's messages from `port`. The thread exits when the server
+ * stops.
+ */
 export async function serveProgram(port: MessagePort, data: ThreadData): Promise<void> {
   const { options, place, wantsLog, clock } = data;
   reportExit(data.exitFlag);
@@ -54,13 +57,13 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
     send({ kind: 'ended', ...errorToSend(error) });
-    // Deno's port has no `close`. Its thread ends when nothing keeps it alive.
+    // Deno's port has no `close` method. There, the thread exits once nothing keeps it alive.
     if (typeof port.close === 'function') port.close();
     else port.unref();
   };
   let server: EmbeddedServer;
   const address = () => ({ host: server.host, port: server.port, url: server.port === 0 ? '' : server.url });
-  // Before the start has ended, the message `started` is still to come, and will have the address.
+  // Send nothing while `server` is unassigned during startup: the `started` message will contain the address.
   const onSettings = (): void => server && send({ kind: 'address', ...address() });
   try {
     server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), place, onSettings });
@@ -84,7 +87,7 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
       (kept) => send({ kind: 'answer', number, kept }),
       (error) => send({ kind: 'refusal', number, ...errorToSend(error) }),
     );
-    // The answer to `close` is the last one, and must be sent before the port closes.
+    // The response to `close` is the last response, and must be sent before the port closes.
     if (call.kind === 'close') closing = answered;
   });
   const program = threads.admitProgram();

@@ -1,6 +1,6 @@
 /**
- * A server in a thread of its own, as the program sees it: option `ownThread`. The thread runs what otherwise runs in
- * the program's thread (embedded-server.ts), and carries out each method of this class.
+ * The application's proxy for a server with the `ownThread` option. The server's thread runs the same code that
+ * otherwise runs on the application's thread (embedded-server.ts), and executes the calls that this proxy forwards.
  */
 
 import type { Duplex } from 'node:stream';
@@ -23,14 +23,17 @@ import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { SharedClock } from './shared-clock.ts';
 import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
 
-/** The stack size, as in the threads of the program `skein`: scripts may nest 20,000 calls. */
+/**
+ * The stack size of the server's thread. It matches the standalone server's threads, because scripts may nest 20,000
+ * calls.
+ */
 export const STACK_MB = 32;
 
 const HAS_ENDED = skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
 
 type Started = Extract<FromThread, { kind: 'started' }>;
 
-/** Starts a server in a new thread. Rejects as createServer does. See OwnOptions for `place`. */
+/** Starts a server on a new thread. Rejects like createServer. See OwnOptions for `location`. */
 export async function startThread(
   { log, ownThread: _, clock, ...options }: ServerOptions,
   place?: Place,
@@ -51,7 +54,7 @@ export async function startThread(
   return server;
 }
 
-/** Deno gives a port that a thread has sent only the methods of the web. */
+/** Adds `port.on` if it is missing. On Deno, a port received from another thread has only the Web API methods. */
 export function addOnMethod(port: MessagePort): void {
   port.on ??= (event: string, listener: (value: never) => void) => {
     port.addEventListener(event, listener as () => void);
@@ -69,13 +72,13 @@ class ThreadServer implements SkeinServer {
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
   private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, url: '' };
-  /** The program's thread is attached to the server like any other. It is null until the server has started. */
+  /** The application's thread accesses the data as an attached thread. Null until the server has started. */
   private attached: { runner: AttachedRunner; share: SharedServer } | null = null;
   private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private lastCall = 0;
   private hasEnded = false;
-  /** Why the server ended, or null if it was closed. */
+  /** The error with which `closed` rejects when the thread exits, or null after an orderly close. */
   private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the server has ended');
 
   constructor(thread: Worker, log: (line: string) => void, time: SharedClock) {

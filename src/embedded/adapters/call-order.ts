@@ -1,12 +1,13 @@
 /**
- * Keeps the calls of all clients of one address in the program's order. ioredis-mock needs no connection, so tests that
- * were written for it subscribe or flush with a new client and go on with another one, without waiting.
+ * Preserves the call order across all mock clients of one address, by queuing calls while any client is connecting.
+ * ioredis-mock needs no connection, so tests written for it subscribe or flush with a new client and immediately
+ * continue with another client, without awaiting.
  */
 export class CallOrder {
   private readonly connecting = new Set<object>();
   private readonly held: (() => void)[] = [];
 
-  /** Runs `call` now, or after the earlier calls as soon as no client connects. */
+  /** Runs `call` immediately, unless a client is connecting or calls are queued. In that case, queues `call`. */
   run(call: () => void): void {
     if (this.connecting.size === 0 && this.held.length === 0) call();
     else this.held.push(call);
@@ -17,8 +18,8 @@ export class CallOrder {
   }
 
   /**
-   * Must be called when a client has connected or failed. The calls run later, when ioredis has finished its change of
-   * status.
+   * Must be called when a client has connected or failed to connect. The queued calls run in a microtask, after ioredis
+   * has completed its status change.
    */
   recordSettled(client: object): void {
     if (!this.connecting.delete(client)) return;

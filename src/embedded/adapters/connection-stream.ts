@@ -1,8 +1,8 @@
 /**
- * The program's end of a connection without TCP (pipe-messages.ts): `server.connect()`.
+ * The client end of an in-process connection (pipe-messages.ts), as returned by `server.connect()`.
  *
- * Bytes pass in both directions without a timer and without `process.nextTick`, so that they also pass while a test has
- * replaced those.
+ * Data flows in both directions without timers or `process.nextTick`, so it still flows while a test has replaced them
+ * with fakes.
  */
 import { Duplex } from 'node:stream';
 import { skeinError } from '../errors.ts';
@@ -17,20 +17,23 @@ import {
 
 type Done = (error?: Error | null) => void;
 
-/** A duplex stream of RESP bytes. A write completes only when the server has given credit for all of it. */
+/**
+ * A duplex stream of RESP bytes. A write completes only when the server has granted enough flow control credit for all
+ * of its bytes.
+ */
 export class ConnectionStream extends Duplex {
-  /** It is null after the close, so that a stream which the program keeps does not keep the server. */
+  /** Null after the connection has closed, so that a retained stream does not retain the server. */
   private link: ServerLink | null;
   private creditBytes = WINDOW_BYTES;
-  /** The output of the server for which it has got no credit yet. */
+  /** The number of bytes received from the server for which no credit has been returned yet. */
   private takenBytes = 0;
-  /** The rest of a write that waits for credit. */
+  /** The remainder of a write that is waiting for credit. */
   private unsent: { bytes: Buffer; done: Done } | null = null;
 
   constructor(open: OpenLink) {
     super({ allowHalfOpen: false, decodeStrings: false });
     this.link = open((message) => this.receive(message));
-    // Before its first read, a stream passes data on only in the next tick.
+    // Start reading now. Before its first read, a Readable defers the delivery of pushed data to the next tick.
     this.read(0);
   }
 
@@ -45,7 +48,7 @@ export class ConnectionStream extends Duplex {
     else {
       this.link = null;
       this.push(null);
-      // As with a socket, the end is noticed even if nobody reads.
+      // Trigger a read so that, as with a socket, 'end' is emitted even if the stream has no consumer.
       this.read(0);
     }
     const { unsent } = this;
@@ -61,8 +64,8 @@ export class ConnectionStream extends Duplex {
   }
 
   private send(bytes: Buffer, done: Done): void {
-    // The reader learns of the close after the last reply. An error here would destroy the stream with the replies in
-    // it.
+    // Discard writes after the server has closed the connection. The reader sees the close after the last reply,
+    // whereas a write error would destroy the stream together with its unread replies.
     if (this.link === null) return done();
     const count = Math.min(bytes.length, this.creditBytes);
     this.creditBytes -= count;
@@ -75,7 +78,7 @@ export class ConnectionStream extends Duplex {
     this.giveCredit();
   }
 
-  /** The bytes are copied, because the server may keep and change its input. */
+  /** Copies the chunk, because the server may retain and modify its input buffers. */
   override _write(chunk: Buffer | string, encoding: BufferEncoding, done: Done): void {
     this.send(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : Buffer.from(chunk), done);
   }

@@ -1,25 +1,33 @@
 /**
- * Lets ioredis 5 and 6 use connections without a socket, through their option `Connector`. Nothing here imports
- * ioredis.
+ * Connects ioredis 5 and 6 to an embedded server without a socket, through the ioredis option `Connector`. This module
+ * does not import ioredis.
  */
 import type { Duplex } from 'node:stream';
 import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import type { IoredisOptions, SkeinServer } from '../program-api.ts';
 
-/** The options of a client, as far as a connector needs them. */
+/** The ioredis client options that the connector uses. */
 export interface ConnectorOptions {
   disconnectTimeout?: number;
 }
 
 /**
- * Returns options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. The client then uses no socket,
- * nor do its duplicates and reconnections.
+ * Returns options that connect an ioredis 5 or 6 client to `server` without a socket. Pass them to `new Redis()`, or as
+ * the `connection` option of BullMQ. Duplicates and reconnections of the client also use no socket.
+ *
+ * @example
+ * const server = await createServer({ port: false });
+ * const client = new Redis({ ...ioredisOptions(server), db: 1 });
+ * await client.set('greeting', 'hello');
  */
 export function ioredisOptions(server: Pick<SkeinServer, 'connect'>): IoredisOptions {
   return { Connector: connectorClass(() => server.connect()) };
 }
 
-/** Returns the class of which each client makes one object. If `open` fails, the client reports the error and ends. */
+/**
+ * Returns an ioredis connector class, which each client instantiates once. If `open` fails, the client reports the
+ * error and closes.
+ */
 export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOptions['Connector'] {
   class Connector {
     private readonly disconnectTimeout: number;
@@ -30,7 +38,7 @@ export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOpt
       this.disconnectTimeout = (options as ConnectorOptions).disconnectTimeout ?? 2000;
     }
 
-    /** Accepts any server. Only Sentinel's connector looks at its role. */
+    /** Accepts any server. Only ioredis's Sentinel connector checks the server's role. */
     check(): boolean {
       return true;
     }
@@ -41,7 +49,7 @@ export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOpt
       const stream = await open();
       if (this.isWanted) return (this.stream = asConnectingSocket(stream));
       stream.destroy();
-      // ioredis knows this text, and does not report it as a failure.
+      // ioredis recognizes this exact message and does not report it as a failure.
       throw new Error('Connection is closed.');
     }
 
@@ -58,24 +66,24 @@ export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOpt
 }
 
 /**
- * Adds what ioredis expects of a socket. It begins as one that still connects: with a connected one ioredis would wait
- * for `process.nextTick`, which Jest's fake timers hold back.
+ * Adds the socket methods that ioredis expects to `stream`. The stream starts in the `connecting` state, because for an
+ * already connected socket ioredis waits for `process.nextTick`, which Jest's fake timers suspend.
  */
 function asConnectingSocket(stream: Duplex): Duplex {
-  // A server that has joined another process gives a real socket.
+  // In a joined process, `server.connect()` already returns a real socket.
   if ('connecting' in stream) return stream;
-  // There is no network to tune, no connecting that could time out, and no handle that keeps the process alive.
+  // These methods do nothing: there are no TCP options, no connect timeout, and no handle that keeps the process alive.
   const same = (): Duplex => stream;
   const methods = { setNoDelay: same, setKeepAlive: same, setTimeout: same, ref: same, unref: same };
   const socket = Object.assign(stream, methods, { connecting: true });
   const connect = (): void => {
     socket.connecting = false;
     if (!socket.writable) return;
-    // A client with the option `tls` waits for the second event.
+    // A client with the `tls` option waits for 'secureConnect' instead of 'connect'.
     socket.emit('connect');
     socket.emit('secureConnect');
   };
-  // ioredis adds all its listeners in one piece.
+  // ioredis adds all its listeners synchronously, so they are all registered one microtask after the first.
   socket.once('newListener', () => void Promise.resolve().then(connect));
   return socket;
 }

@@ -1,30 +1,31 @@
 /**
- * A store for Keyv 5 and 6, and so for cache-manager, on a database of an embedded server. Nothing here imports Keyv.
+ * A store for Keyv 5 and 6, and therefore for cache-manager, backed by a database of an embedded server. This module
+ * does not import Keyv.
  *
- * An entry is the string `<namespace>::<key>`, as with @keyv/redis. Without a namespace it is `::<key>`, so that
- * `clear` never deletes a key that is not an entry.
+ * Each entry is stored under the key `<namespace>::<key>`, as in @keyv/redis. Without a namespace the key is `::<key>`,
+ * so that `clear` never deletes a key that is not a Keyv entry.
  */
 import type { AsyncDb, Db } from '../db/db-api.ts';
 import type { Reply, Value } from '../db/values/value-types.ts';
 
-/** One command names at most this many keys, so that a list of any length can be given. */
+/** The maximum number of keys per command. Longer lists are split, so lists of any length are supported. */
 const KEYS_PER_COMMAND = 1000;
 
 export interface KeyvEntry {
   key: string;
   value: Value;
-  /** The lifetime in ms. */
+  /** The time to live in ms. */
   ttl?: number;
 }
 
-/** The object to pass to Keyv as its store. Calls run synchronously where they can, and otherwise by `db.async`. */
+/** The store to pass to Keyv. Commands run synchronously where possible, and otherwise through `db.async`. */
 export class KeyvSkein {
-  /** Keyv sets it. */
+  /** Set by Keyv. */
   namespace: string | undefined;
-  /** Keyv offers `iterator` only for the dialects that it knows. */
+  /** Reports the Redis dialect, because Keyv provides `iterator` only for dialects that it recognizes. */
   readonly opts = { dialect: 'redis', url: '' };
   private readonly db: Db;
-  /** The number of calls that wait for their replies. */
+  /** The number of pending `db.async` calls. */
   private waiting = 0;
   private servesKeyv6 = false;
 
@@ -34,15 +35,18 @@ export class KeyvSkein {
   }
 
   /**
-   * Only Keyv 6 asks this, and there is no other way to tell the versions apart. The answer makes it pass lifetimes, as
-   * Keyv 5 does.
+   * Only Keyv 6 reads this property, and that is the only way to detect its version. `expires: false` makes Keyv 6 pass
+   * relative TTLs, as Keyv 5 does.
    */
   get capabilities(): { expires: false } {
     this.servesKeyv6 = true;
     return { expires: false };
   }
 
-  /** Calls the synchronous form if it can answer. While an earlier call waits, later ones must not overtake it. */
+  /**
+   * Runs `call` with the synchronous API, and retries with `db.async` after SKEIN_MUST_WAIT. While an async call is
+   * pending, later calls also use `db.async`, so that they cannot overtake it.
+   */
   private async run<T>(call: (db: Db | AsyncDb) => unknown): Promise<T> {
     if (this.waiting === 0) {
       try {
@@ -59,7 +63,7 @@ export class KeyvSkein {
     }
   }
 
-  /** Calls `call` for each part of a list, and joins the results. */
+  /** Calls `call` for each chunk of at most KEYS_PER_COMMAND items, and concatenates the results. */
   private async runInParts<T, R>(items: readonly T[], call: (db: Db | AsyncDb, part: T[]) => unknown): Promise<R[]> {
     const results: Promise<R | R[]>[] = [];
     for (let i = 0; i < items.length; i += KEYS_PER_COMMAND)
@@ -67,7 +71,7 @@ export class KeyvSkein {
     return (await Promise.all(results)).flat() as R[];
   }
 
-  /** Runs a command for each item, in transactions. */
+  /** Runs one command per item, with one transaction per chunk of items. */
   private runForEach<T>(items: readonly T[], wordsOf: (item: T) => Value[]): Promise<Reply[]> {
     return this.runInParts(items, (db, part) => {
       const transaction = db.multi();
@@ -120,7 +124,10 @@ export class KeyvSkein {
     return (await this.run((db) => db.call('UNLINK', this.nameOf(key)))) === 1;
   }
 
-  /** Says whether the keys were there: for each of them to Keyv 6, and for all together to Keyv 5. */
+  /**
+   * Deletes the keys. Returns whether they existed: one boolean per key for Keyv 6, and a single boolean (all existed)
+   * for Keyv 5.
+   */
   async deleteMany(keys: string[]): Promise<boolean | boolean[]> {
     const counts = await this.runForEach(keys, (key) => ['UNLINK', this.nameOf(key)]);
     return this.servesKeyv6 ? counts.map((count) => count === 1) : !counts.includes(0);
@@ -131,7 +138,10 @@ export class KeyvSkein {
       await this.runInParts(names, (db, part) => db.call(['UNLINK', ...part]));
   }
 
-  /** Yields the keys and values of a namespace. As with SCAN, a key may come twice if many are deleted meanwhile. */
+  /**
+   * Yields the keys and values of a namespace. As with SCAN, a key may be yielded twice if many keys are deleted during
+   * the iteration.
+   */
   async *iterator<T>(namespace = this.namespace): AsyncGenerator<[string, T], void> {
     const prefix = prefixOf(namespace);
     for await (const names of this.scan(prefix))
@@ -139,7 +149,10 @@ export class KeyvSkein {
         if (value !== null) yield [names[i].slice(prefix.length), value];
   }
 
-  /** Each step is a reply to wait for, so that a long scan leaves the event loop its turns. */
+  /**
+   * Yields the keys with this prefix, one page at a time. Each SCAN uses `db.async`, so that a long scan does not block
+   * the event loop.
+   */
   private async *scan(prefix: string): AsyncGenerator<string[]> {
     const options = { match: `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`, count: KEYS_PER_COMMAND, type: 'string' };
     let cursor = '0';
@@ -152,7 +165,8 @@ export class KeyvSkein {
 }
 
 /**
- * Colons that could be taken for the separator are escaped, so that no prefix begins with that of another namespace.
+ * Returns the key prefix of a namespace. Colons that could be mistaken for the `::` separator are percent-encoded, so
+ * that no prefix starts with the prefix of another namespace.
  */
 function prefixOf(namespace = ''): string {
   return `${namespace.replace(/:(?=:|$)|%(?=3A|25)/g, encodeURIComponent)}::`;

@@ -1,16 +1,17 @@
-/** Turns the option `data` of ioredis-mock into commands. */
+/** Converts the `data` option of ioredis-mock into commands. */
 import { isMap, isSet, isUint8Array } from 'node:util/types';
 import { skeinError } from '../errors.ts';
 
 type Word = string | Uint8Array;
 export type Words = readonly Word[];
 
-/** A command adds at most this many elements, so that a collection of any size can be given. */
+/** The maximum number of elements per command. Larger collections are split, so any size is supported. */
 const ELEMENTS_PER_COMMAND = 1000;
 
 /**
- * Returns commands that replace the keys of `data`. An array is a list, a Set is a set, a Map of `{ score }` is a
- * sorted set, a plain object is a hash, and the rest are strings. Throws a TypeError for anything else.
+ * Returns the commands that overwrite the keys in `data`. An array becomes a list, a Set a set, a Map of `{ score }` a
+ * sorted set, and a plain object a hash. Primitives and byte arrays become strings. Throws a TypeError for any other
+ * value.
  */
 export function commandsOfData(data: Readonly<Record<string, unknown>>, keyPrefix: string): Words[] {
   const commands: Words[] = [];
@@ -30,7 +31,10 @@ export function commandsOfData(data: Readonly<Record<string, unknown>>, keyPrefi
   return commands;
 }
 
-/** An object such as a Date has no fields, and would be an empty hash. */
+/**
+ * Returns true for an array, Set, Map or plain object. Other objects, such as a Date, have no enumerable fields and
+ * would become empty hashes.
+ */
 function isCollection(value: unknown): value is object {
   return (
     Array.isArray(value) || isSet(value) || isMap(value) || Object.prototype.toString.call(value) === '[object Object]'

@@ -1,6 +1,6 @@
 /**
- * The servers behind the drop-in for ioredis-mock: one for each address that a client names. They have no port, and let
- * the process end.
+ * The embedded servers used by the ioredis-mock replacement, one per client address. They listen on no port, and do not
+ * keep the process alive.
  */
 import type { Duplex } from 'node:stream';
 import { setTimeout } from '../../env/real-time.ts';
@@ -8,42 +8,45 @@ import { startInThisThread } from '../embedded-server.ts';
 import type { SkeinServer } from '../program-api.ts';
 import type { Words } from './mock-data.ts';
 
-/** Jest gives this to each CommonJS module that it loads. */
+/** Jest injects this object into each CommonJS module that it loads. */
 declare const jest: { isEnvironmentTornDown?(): boolean } | undefined;
 
 const TEARDOWN_POLL_MS = 500;
 
 const servers = new Map<string, MockServer>();
 
-/** Returns the server of an address, and starts it if there is none. */
+/** Returns the server for an address, starting it if necessary. */
 export function mockServerAt(address: string): MockServer {
   const server = servers.get(address) ?? new MockServer(() => servers.delete(address));
   servers.set(address, server);
   return server;
 }
 
-/** One such server. The constructor starts it in this thread, with a clock that follows fake timers. */
+/** The server for one address. The constructor starts it on this thread, with a clock that follows fake timers. */
 export class MockServer {
-  /** Resolves when the server runs and has the data that was given so far. */
+  /** Resolves when the server is running and has executed all `prepare` calls made so far. */
   private readonly started: Promise<SkeinServer>;
-  /** The server, once nothing waits for its start. */
+  /** The server, or null until it has started and executed the queued `prepare` calls. */
   private running: SkeinServer | null = null;
   private readonly streams = new Set<Duplex>();
-  /** The calls of `prepare` that wait for the start. */
+  /** The `prepare` calls that are queued until the server has started. */
   private readonly early: ((server: SkeinServer) => void)[] = [];
 
-  /** `onEnd` is called when the server has ended, for example by SHUTDOWN. */
+  /** `onEnd` is called when the server has stopped, for example after SHUTDOWN. */
   constructor(onEnd: () => void) {
     this.started = startInThisThread({ port: false, clock: 'fake-timers' }, { letsProcessEnd: true }).then((server) => {
       for (const run of this.early.splice(0)) run(server);
       this.endWithJest(server);
       return (this.running = server);
     });
-    // Clients get the error of a start when they connect.
+    // A startup error is not reported here. Clients receive it when they connect.
     this.started.then(({ closed }) => closed).then(onEnd, onEnd);
   }
 
-  /** Runs commands before any that a client sends from now on. `onError` gets the error of the first one that fails. */
+  /**
+   * Runs `commands` before any command that a client sends after this call. Stops at the first failing command, and
+   * passes its error to `onError`.
+   */
   prepare(db: number, commands: readonly Words[], onError: (error: unknown) => void): void {
     const run = (server: SkeinServer): void => {
       try {
@@ -62,8 +65,8 @@ export class MockServer {
 
   async connect(): Promise<Duplex> {
     const server = await this.started;
-    // A test file may end before its client has connected. After any answer the client would try again, with a new
-    // server each time.
+    // A test file may finish before its client has connected. Never settle in that case: after either outcome the
+    // client would reconnect, starting a new server each time.
     if (hasJestEnded()) return new Promise(() => {});
     const stream = server.connect();
     this.streams.add(stream);
@@ -71,8 +74,8 @@ export class MockServer {
   }
 
   /**
-   * Jest runs many test files in one process. The timers of a server would keep all modules of a finished file in
-   * memory.
+   * Polls until Jest has torn down the test environment, then closes the server. Jest runs many test files in one
+   * process, and the server's timers would keep all modules of a finished file in memory.
    */
   private endWithJest(server: SkeinServer): void {
     if (typeof jest === 'undefined') return;
@@ -80,9 +83,9 @@ export class MockServer {
       setTimeout(() => this.endWithJest(server), TEARDOWN_POLL_MS).unref();
       return;
     }
-    // The clients must not notice, or they would reconnect and log in a test that is over.
+    // Hide the close from the clients, which would otherwise reconnect and log errors after the test has finished.
     for (const stream of this.streams) stream.removeAllListeners();
-    // Only a save can fail, and this server has no files.
+    // `close` rejects only if saving fails, and this server saves nothing.
     server.close().catch(() => {});
   }
 }

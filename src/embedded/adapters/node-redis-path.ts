@@ -1,6 +1,6 @@
 /**
- * Lets node-redis 5 and 6 reach a server that has no port. They make their sockets themselves and take no stream, so
- * the nearest thing is a Unix socket (a named pipe on Windows) in front of `server.connect()`.
+ * Connects node-redis 5 and 6 to a server that has no TCP port. node-redis always creates its own socket and accepts no
+ * stream, so a Unix socket (a named pipe on Windows) relays to `server.connect()`.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,8 +16,15 @@ type Server = Pick<SkeinServer, 'connect' | 'closed'>;
 const paths = new WeakMap<Server, Promise<string>>();
 
 /**
- * Returns options for `createClient(…)` of node-redis. The client then uses a Unix socket, which lies in a directory
- * that only this user can enter, and is removed with the server.
+ * Returns options that connect a node-redis 5 or 6 client to `server` without a TCP port. The client uses a Unix socket
+ * (a named pipe on Windows) in a temporary directory that only the current user can access. The directory is removed
+ * when the server closes.
+ *
+ * @throws A system error if the socket cannot be created.
+ * @example
+ * const server = await createServer({ port: false });
+ * const client = await createClient(await nodeRedisOptions(server)).connect();
+ * await client.set('greeting', 'hello');
  */
 export async function nodeRedisOptions(server: Server): Promise<NodeRedisOptions> {
   const path = paths.get(server) ?? listen(server);
@@ -40,7 +47,7 @@ async function listen(server: Server): Promise<string> {
     remove();
     throw error;
   }
-  // An error now is a failed accept. The client sees it, too, and connects again.
+  // After `listen`, an error means that an accept failed. Ignore it: the client also sees the failure and reconnects.
   listener.on('error', () => {});
   server.closed.then(remove, remove);
   return path;
@@ -51,7 +58,7 @@ function serve(socket: net.Socket, server: Server): void {
   try {
     stream = server.connect();
   } catch {
-    // The server has just ended, and the client learns that as it would from a port.
+    // The server has just stopped. Close the socket, as a stopped TCP server would.
     socket.destroy();
     return;
   }

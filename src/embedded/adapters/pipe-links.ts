@@ -1,4 +1,4 @@
-/** Joins the two ends of a connection without TCP: in one thread, or over a MessagePort (pipe-messages.ts). */
+/** Connects the two ends of an in-process connection, within one thread or over a MessagePort (pipe-messages.ts). */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
@@ -6,11 +6,11 @@ import type { SharedClock } from '../shared-clock.ts';
 import type { OpenLink, ToClient, ToServer } from './pipe-messages.ts';
 import { PipeSocket } from './pipe-socket.ts';
 
-/** Links a client to a server in the same thread. `prepare` gets the session before its first command. */
+/** Links a client to a server on the same thread. `prepare` is called with the session before its first command. */
 export function linkInThread(worker: WorkerThread, prepare?: (session: Session) => void): OpenLink {
   return (receive) => {
-    // The client's code must not run inside the server. A promise defers it, because no library of fake timers replaces
-    // promises.
+    // Defer delivery, because client code must not run on the server's call stack. Use a promise, because no fake timer
+    // library replaces promises.
     const send = (message: ToClient): void => void Promise.resolve(message).then(receive);
     const socket = new PipeSocket(worker, { send });
     if (socket.connection !== null) prepare?.(socket.connection.session);
@@ -18,19 +18,23 @@ export function linkInThread(worker: WorkerThread, prepare?: (session: Session) 
   };
 }
 
-/** Links a client to a server in another thread. `handOver` must bring the port to `servePort` there. */
+/**
+ * Links a client to a server on another thread. `handOver` must transfer the port to that thread and pass it to
+ * `servePort`.
+ */
 export function linkOverPort(clock: SharedClock, handOver: (port: MessagePort) => void): OpenLink {
   return (receive) => {
     const { port1: port, port2: serverPort } = new MessageChannel();
     port.on('message', receive);
-    // This also comes when the server's thread has ended.
+    // 'close' is also emitted when the server's thread exits.
     port.on('close', () => receive({ kind: 'close' }));
-    // The server's thread keeps the process alive.
+    // The port need not keep the process alive, because the server's thread does.
     port.unref();
     handOver(serverPort);
     return {
       send(message) {
-        // The server's thread cannot see the fake timers, and the command must find their time.
+        // Publish the current fake time before sending, because the server's thread cannot read this thread's fake
+        // timers.
         clock.beforeReading?.();
         post(port, message);
       },
@@ -53,7 +57,7 @@ function post(port: MessagePort, message: ToServer): void {
   if (message.kind === 'close') port.close();
   else if (message.kind !== 'bytes') port.postMessage(message);
   else {
-    // A view would be cloned with all the memory behind it.
+    // Copy the bytes, because posting a view would clone its entire underlying ArrayBuffer.
     const bytes = new Uint8Array(message.bytes);
     port.postMessage({ kind: 'bytes', bytes }, [bytes.buffer]);
   }

@@ -1,33 +1,38 @@
 /**
- * What the two ends of a connection without TCP say to each other. In one thread they call each other; with `ownThread`
- * a MessagePort lies between them.
+ * The messages between the two ends of an in-process connection. On one thread they are passed by function calls; with
+ * `ownThread` they are sent over a MessagePort.
  *
- *   program ── ConnectionStream ── ToServer ──► PipeSocket ── Connection
- *                                ◄── ToClient ──
+ *   application ── ConnectionStream ── ToServer ──► PipeSocket ── Connection
+ *                                    ◄── ToClient ──
  *
- * Each end may have WINDOW_BYTES on their way, and gets credit for the bytes that the other end has taken. The window
- * does what the kernel's buffers do for a socket: behind it, back-pressure and the limits of a client apply.
+ * Flow control is credit-based: each end may have WINDOW_BYTES in flight, and receives credit for the bytes that the
+ * other end has consumed. The window plays the role of a socket's kernel buffers: once it is full, backpressure and the
+ * client's buffer limits apply.
  */
 
 export const WINDOW_BYTES = 256 * 1024;
-/** Credit is given in steps of at least this size, so that short commands cost no further message. */
+/** Credit is returned in amounts of at least this size, so that short commands need no extra message. */
 export const CREDIT_BYTES = WINDOW_BYTES / 2;
 
-/** The receiver owns `bytes`. After `close` the sender neither sends nor takes anything. */
+/** The receiver takes ownership of `bytes`. After `close`, the sender neither sends nor accepts any message. */
 export type ToClient = { kind: 'bytes'; bytes: Uint8Array } | { kind: 'credit'; bytes: number } | { kind: 'close' };
 
-/** `end` says that the client sends nothing more, but still reads. */
+/** `end` is a half-close: the client sends nothing more, but still reads. */
 export type ToServer = ToClient | { kind: 'end' };
 
-/** The way from a client to its server. */
+/** The client's handle for sending messages to the server. */
 export interface ServerLink {
   send(message: ToServer): void;
 }
 
-/** Opens a connection. `receive` must not be called from inside the server, or before this function has returned. */
+/**
+ * Opens a connection. `receive` must not be called on the server's call stack, or before this function has returned.
+ */
 export type OpenLink = (receive: (message: ToClient) => void) => ServerLink;
 
-/** Returns a Buffer over the same memory. A Buffer arrives in another thread as a plain Uint8Array. */
+/**
+ * Returns a Buffer view of the same memory. A Buffer that is posted to another thread arrives as a plain Uint8Array.
+ */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

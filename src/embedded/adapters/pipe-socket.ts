@@ -1,4 +1,4 @@
-/** The server's end of a connection without TCP (pipe-messages.ts). */
+/** The server end of an in-process connection (pipe-messages.ts). */
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { LocalSocket } from '../../server/net/local-socket.ts';
@@ -7,32 +7,29 @@ import { TOO_MANY } from '../../server/net/refused-connections.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { asBuffer, CREDIT_BYTES, type ToClient, type ToServer, WINDOW_BYTES } from './pipe-messages.ts';
 
-/** The way from a server to its client. */
+/** The server's handle for exchanging messages with the client. */
 export interface ClientLink {
-  /** Must not run the client's code before it returns. */
+  /** Must not run client code synchronously. */
   send(message: ToClient): void;
-  /**
-   * Returns a message that has arrived, without the event loop. A slow script asks for it, because it may be SCRIPT
-   * KILL.
-   */
+  /** Synchronously returns a pending message, if there is one. Called during a slow script, to receive SCRIPT KILL. */
   poll?(): ToServer | undefined;
 }
 
-/** Stands in for the socket of one client, on the worker's thread. Output beyond the client's credit waits here. */
+/** Emulates the socket of one client, on the worker's thread. Buffers any output that exceeds the client's credit. */
 export class PipeSocket extends LocalSocket {
   private readonly client: ClientLink;
   private readonly worker: WorkerThread;
-  /** Null after the close. */
+  /** Null after the connection has closed, or if it was rejected. */
   connection: Connection | null = null;
   /** The output that does not fit into the window. */
   private readonly output = new OutputQueue();
   private creditBytes = WINDOW_BYTES;
-  /** The input for which the client has got no credit yet. */
+  /** The number of bytes received from the client for which no credit has been returned yet. */
   private takenBytes = 0;
-  /** Messages that came while the thread was inside a command. */
+  /** Messages that arrived while this thread was executing a command. */
   private readonly deferred: ToServer[] = [];
 
-  /** Opens the connection, or refuses it as a socket would be refused. */
+  /** Opens the connection. If `maxclients` is reached, sends the usual error and closes, as for a TCP client. */
   constructor(worker: WorkerThread, client: ClientLink) {
     super();
     this.client = client;
@@ -43,13 +40,15 @@ export class PipeSocket extends LocalSocket {
     client.send({ kind: 'close' });
   }
 
-  /** Handles a message of the client. Commands run before this returns, unless the thread is inside another command. */
+  /**
+   * Handles a message from the client. Commands run synchronously, unless this thread is already executing a command.
+   */
   receive(message: ToServer): void {
     if (this.deferred.length > 0 || heldByMe(this.worker.access.latches) >= 0) this.defer(message);
     else this.handle(message);
   }
 
-  /** True if the server has received bytes that it has not run yet. */
+  /** True if the server has received input that it has not executed yet. */
   get hasInput(): boolean {
     return this.deferred.length > 0 || this.connection?.hasInput === true;
   }
@@ -74,8 +73,8 @@ export class PipeSocket extends LocalSocket {
     if (message.kind === 'bytes') {
       this.takenBytes += message.bytes.length;
       if (connection.onBytes(asBuffer(message.bytes), 0, message.bytes.length)) this.resume();
-      // Messages leave together with the reply. Tests that were written for a mock expect them as soon as PUBLISH has
-      // returned.
+      // Deliver pub/sub messages together with the reply. Tests written for a mock expect them as soon as PUBLISH
+      // returns.
       this.worker.pushes.catchUp();
     } else if (message.kind === 'credit') this.addCredit(message.bytes);
     else if (message.kind === 'end') connection.onEnd();
@@ -103,7 +102,7 @@ export class PipeSocket extends LocalSocket {
 
   write(buf: Buffer, start: number, end: number): boolean {
     if (this.connection === null) return true;
-    // There is credit only while no output waits.
+    // Sending directly cannot reorder output, because the credit is 0 whenever output is queued.
     const sentEnd = Math.min(end, start + this.creditBytes);
     if (sentEnd > start) this.sendCopy(buf.subarray(start, sentEnd));
     if (sentEnd === end) return true;

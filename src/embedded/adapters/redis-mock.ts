@@ -1,8 +1,8 @@
 /**
- * The drop-in for ioredis-mock: the real ioredis, connected to a server in this thread (mock-servers.ts).
+ * The drop-in replacement for ioredis-mock: the real ioredis, connected to a server on this thread (mock-servers.ts).
  *
- * In a test the name 'ioredis' stands for this module itself. So ioredis is imported by the paths of its files, which
- * no mock replaces.
+ * In a test, the module name 'ioredis' is mocked and resolves to this module. The real ioredis is therefore imported by
+ * the paths of its files, which are not mocked.
  */
 import type { Callback, Command, Redis as RealRedis, RedisOptions } from 'ioredis';
 import redisModule from 'ioredis/built/Redis.js';
@@ -17,14 +17,14 @@ export interface MockOptions extends RedisOptions {
 }
 
 /**
- * Returns the default export of a compiled module. Node.js gives the whole module for it, and test runners and bundlers
- * may not.
+ * Returns the default export of a transpiled CommonJS module. A default import yields the whole module object in
+ * Node.js, whereas test runners and bundlers may already unwrap it.
  */
 export function defaultOf<T>(imported: T | { default: T }): T {
   return typeof imported === 'function' ? (imported as T) : (imported as { default: T }).default;
 }
 
-/** The methods that the mock extends. The types of ioredis call the first one private. */
+/** The ioredis methods that the mock overrides. The ioredis types declare `parseOptions` as private. */
 interface Overridden {
   parseOptions(...args: unknown[]): void;
   sendCommand(command: Command, stream?: unknown): unknown;
@@ -36,7 +36,9 @@ const Redis = defaultOf(redisModule) as unknown as new (
   ...args: unknown[]
 ) => Omit<RealRedis, 'duplicate' | keyof Overridden> & Overridden;
 
-/** ioredis sends these itself while it connects, so they must not wait for that to end. */
+/**
+ * The commands that ioredis itself sends during its handshake. They must not be queued until the client has connected.
+ */
 const HANDSHAKE = new Set(['hello', 'auth', 'select', 'client', 'info', 'readonly', 'himport']);
 
 const orders = new Map<string, CallOrder>();
@@ -45,9 +47,11 @@ function isOpen(status: RealRedis['status']): boolean {
   return status === 'connecting' || status === 'connect' || status === 'ready';
 }
 
-/** A client of ioredis. Clients with the same path, or the same host and port, share a server and its data. */
+/** An ioredis client. Clients with the same path, or the same host and port, share a server and its data. */
 export class RedisMock extends Redis {
-  /** These are only declared, because a field would be emptied after the constructor of ioredis has used it. */
+  /**
+   * The fields use `declare`, because an ordinary class field would be reset after the ioredis constructor has set it.
+   */
   declare private order: CallOrder;
   /** True from `quit` or `disconnect` until the connection has closed. */
   declare private isClosing: boolean | undefined;
@@ -56,7 +60,7 @@ export class RedisMock extends Redis {
     return new RedisMock(...args);
   }
 
-  /** The constructor of ioredis calls this before it connects. */
+  /** Called by the ioredis constructor before it connects. Loads `data`, and installs the in-process connector. */
   override parseOptions(...args: unknown[]): void {
     super.parseOptions(...args);
     const options: MockOptions = this.options;
@@ -66,7 +70,8 @@ export class RedisMock extends Redis {
     this.order = orders.get(address) ?? new CallOrder();
     orders.set(address, this.order);
     const server = mockServerAt(address);
-    // Nobody listens yet, and the error must not reach the calls of other clients.
+    // Emit the error in a microtask, because no listener is registered yet. It must not be thrown into other clients'
+    // queued calls.
     const report = (error: unknown): void => void Promise.resolve().then(() => this.silentEmit('error', error));
     this.order.run(() => server.prepare(db ?? 0, commands, report));
     const configured = notifyKeyspaceEvents ? server.setKeyspaceEvents(notifyKeyspaceEvents) : Promise.resolve();
@@ -74,25 +79,25 @@ export class RedisMock extends Redis {
     configured.catch(() => {});
     Object.assign(options, {
       Connector: connectorClass(() => configured.then(() => mockServerAt(address).connect())),
-      // A duplicate must not put the data back.
+      // Clear these options, so that `duplicate()` does not load the initial data again.
       data: undefined,
       notifyKeyspaceEvents: undefined,
-      // For this ioredis 5 reads its version from a file, which takes several iterations of the event loop.
+      // To send its client info, ioredis 5 reads its version from a file, which takes several event loop iterations.
       disableClientInfo: true,
-      // ioredis-mock lets everybody in.
+      // Ignore credentials, because ioredis-mock requires no authentication.
       username: undefined,
       password: undefined,
-      // There is no round trip to save, and it would wait for timers that tests replace.
+      // Auto-pipelining saves no round trip here, and would wait for timers that tests replace with fakes.
       enableAutoPipelining: false,
     });
   }
 
   /**
-   * ioredis announces a status in the next tick, which never comes under Jest's fake timers: `await connect()` would
-   * hang.
+   * Emits the status event in a microtask. ioredis uses `process.nextTick`, which never fires under Jest's fake timers,
+   * so `await connect()` would hang.
    */
   setStatus(status: RealRedis['status'], detail?: unknown): void {
-    // A client that reconnects holds up nobody, and has its own queue.
+    // A reconnecting client does not delay other clients' calls. Its commands wait in its own offline queue.
     if (status === 'connecting' && this.status !== 'reconnecting') this.order.recordConnecting(this);
     else if (status !== 'connect') this.order.recordSettled(this);
     if (!isOpen(status)) this.isClosing = false;
@@ -100,7 +105,10 @@ export class RedisMock extends Redis {
     void Promise.resolve().then(() => this.emit(status, detail));
   }
 
-  /** ioredis refuses to connect until the old connection has closed. In ioredis-mock that takes no time. */
+  /**
+   * Waits for a closing connection to close before connecting. ioredis would reject the call, but in ioredis-mock a
+   * disconnect is instantaneous.
+   */
   override connect(callback?: Callback<void>): Promise<void> {
     if (!this.isClosing) return super.connect(callback);
     return new Promise((resolve) => this.once('end', () => resolve(super.connect(callback))));
@@ -109,12 +117,12 @@ export class RedisMock extends Redis {
   override sendCommand(command: Command, stream?: unknown): unknown {
     const name = command.name.toLowerCase();
     if (this.status === 'connect' && !stream && HANDSHAKE.has(name)) return super.sendCommand(command);
-    // As in ioredis-mock, a client counts as connected while it connects. Its commands then wait in `order`.
+    // As in ioredis-mock, a connecting client counts as connected. Its commands are then queued in `order`.
     if (!this.options.enableOfflineQueue && !this.connected) {
       command.reject(new Error("Stream isn't writeable and enableOfflineQueue options is false"));
       return command.promise;
     }
-    // The command rejects if the client cannot connect.
+    // Ignore the error of `connect`: the command itself rejects if the client cannot connect.
     if (this.status === 'wait') this.connect().catch(() => {});
     if (name === 'quit' && !stream) this.isClosing = isOpen(this.status);
     this.order.run(() => {
@@ -123,14 +131,16 @@ export class RedisMock extends Redis {
       } catch (error) {
         command.reject(error as Error);
       }
-      // ioredis would reconnect, which starts a new server, and send the unanswered command again, for ever.
+      // Disconnect after SHUTDOWN. Otherwise ioredis would loop forever: reconnect, which starts a new server, and
+      // resend the unanswered SHUTDOWN.
       if (name === 'shutdown' && !stream) super.disconnect();
     });
     return command.promise;
   }
 
   override disconnect(reconnect = false): void {
-    // A failed handshake asks to reconnect, and must not wait for itself.
+    // ioredis passes `reconnect` after a failed handshake. Bypass `order`, where the call would wait for this very
+    // client to connect.
     if (reconnect) return super.disconnect(true);
     this.isClosing = isOpen(this.status);
     this.order.run(() => super.disconnect());
@@ -150,7 +160,10 @@ export class RedisMock extends Redis {
   }
 }
 
-/** As in ioredis-mock, a cluster is one client with all keys, and its nodes are clients of their own addresses. */
+/**
+ * As in ioredis-mock, a cluster is a single client that stores all keys. `nodes()` returns independent clients for the
+ * startup node addresses.
+ */
 export class ClusterMock extends RedisMock {
   private readonly startupNodes: readonly unknown[];
   private clients: RedisMock[] | null = null;

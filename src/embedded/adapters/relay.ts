@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 
-/** Passes the bytes of a client's socket to a connection with the server, and back, until one of them ends. */
+/** Pipes data in both directions between a client's socket and a server connection, until either side closes. */
 export function relay(client: Duplex, server: Duplex): void {
   client.on('error', () => client.destroy()).on('close', () => server.destroy());
   server.on('error', () => client.destroy());

@@ -1,4 +1,4 @@
-/** `attach()`: gives a thread of the program the `Db` of a server in another thread. */
+/** Implements `attach()`, which gives a worker thread a `Db` for a server that runs on another thread. */
 import { isSharedArrayBuffer } from 'node:util/types';
 import threads, { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { createDb } from '../db/create-db.ts';
@@ -11,16 +11,16 @@ import { AttachedRunner, checkNoTransaction } from './attached-runner.ts';
 import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
 
 /**
- * Attaching needs the event loops of the main thread and of the server's. It gives up if one of them does not run for
+ * Attaching requires the event loops of both the main thread and the server's thread. It fails if either is blocked for
  * this long.
  */
 const TIMEOUT_MS = 60_000;
 const STEP_MS = 1000;
 
-/** The databases of this thread, by the id of their server. A task that attaches each time it runs uses one slot. */
+/** This thread's `Db` objects by server id. A task that calls `attach()` on every run therefore uses only one slot. */
 const attached = new Map<string, Db>();
 
-/** Throws unless this runtime can tell the server of a thread's death. */
+/** Throws SKEIN_UNSUPPORTED_RUNTIME unless this runtime lets the server reliably detect the termination of a thread. */
 export function checkCanAttach(): void {
   if (typeof threads.postMessageToThread === 'function' && !('bun' in process.versions || 'deno' in process.versions))
     return;
@@ -32,9 +32,23 @@ export function checkCanAttach(): void {
 }
 
 /**
- * Returns database 0 of a server that runs in another thread of this process. `shared` is the result of
- * `server.share()`. The first call in a thread blocks it until the server has admitted it; later calls return the same
- * object. Throws SKEIN_SERVER_CLOSED if the server has ended, and SKEIN_TOO_MANY_THREADS if 256 threads are attached.
+ * Gives a worker thread direct access to database 0 of a server that runs on another thread of this process. Most
+ * synchronous reads run on the calling thread, in shared memory. Writes run on the server's thread.
+ *
+ * The first call on a thread blocks until the server has admitted the thread. Later calls return the same object.
+ *
+ * @param shared The result of `server.share()`.
+ * @throws `SKEIN_INVALID_ARGUMENT` if `shared` does not come from `share()` of the same package version.
+ * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
+ * @throws `SKEIN_TOO_MANY_THREADS` if 256 threads are already attached.
+ * @throws `SKEIN_INVALID_STATE` on the server's own thread, or if the server does not respond within a minute.
+ * @example
+ * // main.js
+ * new Worker('./worker.js', { workerData: server.share() });
+ *
+ * // worker.js
+ * const db = attach(workerData);
+ * db.incr('jobs:done');
  */
 export function attach(shared: SharedServer): Db {
   const share = checkedShare(shared);
@@ -42,7 +56,7 @@ export function attach(shared: SharedServer): Db {
   if (Atomics.load(control, CONTROL.closed) !== 0) throw serverClosed();
   const known = attached.get(share.id);
   if (known !== undefined) return known;
-  // A call that waits for the server would keep it from running.
+  // On the server's own thread, a call that blocks waiting for the server would deadlock.
   if (share.threadId === threads.threadId)
     throw skeinError('SKEIN_INVALID_STATE', 'The server runs in this thread: use server.db');
   checkNoTransaction(share.id);
@@ -70,15 +84,18 @@ function checkedShare(shared: SharedServer): Share {
   return share as Share;
 }
 
-/** Gives the watcher the other end of the lifeline, and waits for the server's answer. */
+/** Sends the other end of the lifeline to the watcher, and blocks until the server responds. */
 function ask(control: Int32Array, lifeline: MessagePort, otherEnd: MessagePort): Answer {
   const watcher = waitFor(control, () => Atomics.load(control, CONTROL.watcher) || undefined);
-  // This fails only if the watcher has ended, which the wait below reports.
+  // This fails only if the watcher has exited, which the wait below reports.
   threads.postMessageToThread(watcher, otherEnd, [otherEnd]).catch(() => {});
   return waitFor(control, () => receiveMessageOnPort(lifeline)).message;
 }
 
-/** Blocks the thread until `find` returns something. It counts its own waits, because tests replace the clocks. */
+/**
+ * Blocks the thread until `find` returns a value. It measures the timeout by counting expired waits, because tests may
+ * replace the clocks.
+ */
 function waitFor<T>(control: Int32Array, find: () => T | undefined): T {
   for (let waitedMs = 0; waitedMs < TIMEOUT_MS; ) {
     const news = Atomics.load(control, CONTROL.news);

@@ -1,9 +1,10 @@
 /**
- * The accounting of attached reads. An attached thread must not take the locks of SLOWLOG or HOTKEYS, so it writes its
- * counts and durations to its slot, and the server passes them to CallStatistics (read-reports.ts says when).
+ * Command statistics for reads that run on attached threads. An attached thread must not take the locks of SLOWLOG or
+ * HOTKEYS, so it writes counts and durations to its slot. The server periodically passes them to CallStatistics (see
+ * read-reports.ts).
  *
- * Every call is counted. The first calls of a command and a sample of the others are timed, and slow or large calls
- * are reported too. While a tool needs to see every call, the thread leaves its reads to the server.
+ * Every call is counted. The first calls of each command and a sample of later calls are timed, and slow or large calls
+ * are also reported. While a tool such as MONITOR must observe every call, the thread sends its reads to the server.
  *
  *   a report:  Float64 ms | Uint32 reply bytes | Uint32 command id | the request in RESP, unless it is too long
  */
@@ -27,11 +28,14 @@ import type { Admission, SlotMemory } from './link-memory.ts';
 /** The kinds of reports. An outlier was not timed: its duration comes from the wall clock, in whole milliseconds. */
 const REPORT = { exact: 0, sample: 1, outlier: 2 } as const;
 const HEADER_BYTES = 16;
-/** The ring cannot contain more, so a thread that goes on reading cannot prolong a collection. */
+/**
+ * The maximum number of reports per collection. It covers a full ring, and prevents a thread that keeps reading from
+ * prolonging the collection.
+ */
 const MAX_REPORTS = 4096;
 const UNTIMED = 0;
 
-/** The attached thread's end. */
+/** Counts and times local reads on the attached thread, and writes the results to its slot. */
 export class CallReporter {
   private readonly counts: Float64Array;
   private readonly reports: RingWriter;
@@ -46,7 +50,7 @@ export class CallReporter {
     this.reports = new RingWriter(slot.callReports, null, 0);
     this.eventLogWords = new Int32Array(eventLog.control);
     this.wallMs = wallMs;
-    // HOTKEYS announces its changes as a change of the settings.
+    // Starting or stopping HOTKEYS is also signaled as a settings change.
     settings.onChange(() => {
       this.timesEveryCall = needsEveryCall(settings) || tracksEveryCall(new Float64Array(hotKeys.control));
     });
@@ -57,7 +61,10 @@ export class CallReporter {
     return this.timesEveryCall || hasMonitors(this.eventLogWords);
   }
 
-  /** Returns `began` for `endCall`. A call that is left to the server needs no `endCall`. */
+  /**
+   * Returns the start time to pass to `endCall`, or UNTIMED if this call is not sampled. `endCall` is not needed if the
+   * call falls back to the server.
+   */
   beginCall(command: Command): number {
     return this.counts[command.id] < WARM_CALLS || --this.untilSample <= 0 ? performance.now() : UNTIMED;
   }
@@ -66,13 +73,14 @@ export class CallReporter {
   endCall(command: Command, args: Args, replyBytes: number, began: number, beganWallMs: number): void {
     const isExact = this.counts[command.id]++ < WARM_CALLS;
     if (began !== UNTIMED) {
-      // A fixed distance would always meet the same key of a program that uses its keys in turn.
+      // Randomize the sampling interval. With a fixed interval, an application that cycles through its keys would
+      // always have the same key sampled.
       if (!isExact) this.untilSample = 1 + (quickRandom32() % (2 * SAMPLE_EVERY - 1));
       return this.report(isExact ? REPORT.exact : REPORT.sample, command, args, performance.now() - began, replyBytes);
     }
     const isLarge = replyBytes + args.frameEnd - args.frameStart >= LARGE_CALL_BYTES;
     if (!isLarge && isQuick(command)) return;
-    // Even the shortest call can see the wall clock tick once.
+    // Subtract 1 ms, because the wall clock can tick once during even the shortest call.
     const ms = Math.max(this.wallMs() - beganWallMs - 1, 0);
     if (isLarge || ms > 0) this.report(REPORT.outlier, command, args, ms, replyBytes);
   }
@@ -92,7 +100,7 @@ export class CallReporter {
   }
 }
 
-/** The server's end. */
+/** Reads an attached thread's call counts and reports on the server's thread. */
 export class CallCollector {
   private readonly worker: WorkerThread;
   private readonly client: SlowLogClient;

@@ -17,13 +17,13 @@ import { ReadReporter } from './read-reports.ts';
 import { ServerLink } from './server-link.ts';
 import { TransactionClient } from './transaction-client.ts';
 
-/** All that refers to the server's memory. */
+/** All state that references the server's memory. */
 interface Attachment {
   readonly link: ServerLink;
   readonly admission: Admission;
   readonly lifeline: MessagePort;
   readonly pool: ConnectionPool<DbConnection>;
-  /** These are made at their first use: many programs with `ownThread` never use `server.db`. */
+  /** The following objects are created lazily, because many applications with `ownThread` never use `server.db`. */
   reads: LocalReads | null;
   connection: BlockingConnection | null;
   transactions: TransactionClient | null;
@@ -33,8 +33,9 @@ interface Attachment {
 const inTransaction = new Set<string>();
 
 /**
- * Throws if this thread has a transaction open on the server. With `ownThread` a thread can have two `Db` objects,
- * `server.db` and that of `attach()`. The server would serve the other one only after it has aborted the transaction.
+ * Throws SKEIN_INVALID_STATE if this thread has an open transaction on the server. With `ownThread`, a thread can have
+ * two `Db` objects: `server.db` and the result of `attach()`. A call on one during a transaction of the other would
+ * block until the server aborts the transaction.
  */
 export function checkNoTransaction(serverId: string): void {
   if (inTransaction.size === 0 || !inTransaction.has(serverId)) return;
@@ -42,24 +43,27 @@ export function checkNoTransaction(serverId: string): void {
 }
 
 /**
- * Runs the requests of an attached thread's `Db`: reads in this thread if it can, everything else on the server's.
- * After the server's end it throws SKEIN_SERVER_CLOSED.
+ * Runs the requests of an attached thread's `Db`: reads on this thread where possible, and everything else on the
+ * server's thread. Throws SKEIN_SERVER_CLOSED after the server has stopped.
  */
 export class AttachedRunner implements CommandRunner {
-  /** It is null after the server's end, so that a `Db` which the program keeps does not keep the pages. */
+  /** Null after the server has stopped, so that a retained `Db` does not retain the server's memory. */
   private attachment: Attachment | null;
   private readonly clock: SharedClock;
-  /** True from WATCH to UNWATCH. A new connection would run the transaction without the watch. */
+  /**
+   * True from WATCH until UNWATCH. A closed connection must not be replaced meanwhile, because the new connection would
+   * run the transaction without the watch.
+   */
   private isWatching = false;
 
   constructor(admission: Admission, lifeline: MessagePort, clock: SharedClock) {
     this.attachment = attachmentOf(admission, lifeline);
     this.clock = clock;
-    // A port reports its end only while it has a listener for messages.
+    // A MessagePort emits 'close' only while it has a 'message' listener.
     lifeline.on('message', ignore).on('close', this.end).unref();
   }
 
-  /** Fails what still waits for the server, and lets go of its memory. */
+  /** Rejects all pending calls, and drops the references to the server's memory. */
   readonly end = (): void => {
     const { attachment } = this;
     this.attachment = null;
@@ -73,7 +77,10 @@ export class AttachedRunner implements CommandRunner {
     throw serverClosed();
   }
 
-  /** The attachment for a new call. The calls of this runner's own transaction do not pass here. */
+  /**
+   * The attachment for a new call. Throws if this thread has an open transaction; calls inside this runner's own
+   * transaction bypass this getter.
+   */
   private get available(): Attachment {
     const attachment = this.attached;
     checkNoTransaction(attachment.admission.serverId);
@@ -125,7 +132,8 @@ export class AttachedRunner implements CommandRunner {
     const { link } = attachment;
     const name = request.command?.fullName;
     this.clock.beforeReading?.();
-    // The server may have closed the connection since the last call, for CLIENT KILL or a limit.
+    // Poll first, because the server may have closed the connection since the last call (CLIENT KILL or a client
+    // limit).
     link.channels.poll();
     if (name === 'unwatch') this.isWatching = false;
     if (attachment.connection?.isClosed !== false) {
@@ -137,7 +145,7 @@ export class AttachedRunner implements CommandRunner {
     return result;
   }
 
-  /** Reads go to the server, too, because they must not overtake the writes that were called before them. */
+  /** Sends every request to the server, including reads, because a local read would overtake earlier pending writes. */
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
     const { link, pool } = this.available;
     if (request.end > SMALL_BYTES) this.checkSize(request);

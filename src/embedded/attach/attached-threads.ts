@@ -1,6 +1,4 @@
-/**
- * The server's side of `share()`: admits threads, serves their rings, and takes their slots back when they have died.
- */
+/** The server side of `share()`: admits threads, serves their rings, and reclaims the slots of terminated threads. */
 import { MessageChannel, threadId, type Worker } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { MAX_READERS } from '../../../native-free-shm/sync/reader-flags.ts';
@@ -24,13 +22,19 @@ import {
 import { ServedThread } from './served-thread.ts';
 import { type FromWatcher, startWatcher, type ToWatcher } from './watcher.ts';
 
-/** The number under which the program of a server with `ownThread` is served. The watcher counts from 1. */
+/** The thread number of the application's thread with `ownThread`. The watcher numbers other threads from 1. */
 const PROGRAM = 0;
 
-/** Lives on the server's thread, and closes with its host. The constructor takes all latches once, to admit readers. */
+/**
+ * Manages the attached threads on the server's thread, until the host stops. The constructor acquires all latches once,
+ * to enable reader flags on them.
+ */
 export class AttachedThreads {
   readonly share: Share;
-  /** The number of threads that have died with their flag raised. Tests show by it that they reach this case. */
+  /**
+   * The number of threads that terminated while their reader flag was set. Tests use it to verify that they cover this
+   * case.
+   */
   deathsInReads = 0;
   private readonly host: EmbeddedHost;
   private readonly worker: WorkerThread;
@@ -62,7 +66,7 @@ export class AttachedThreads {
     return this.threads.size;
   }
 
-  /** Lets other threads attach from now on. */
+  /** Starts the watcher thread if necessary, after which other threads can attach. */
   watch(): void {
     if (this.watcher !== null || this.host.hasEnded) return;
     const { host } = this;
@@ -71,19 +75,20 @@ export class AttachedThreads {
       'message',
       host.guard((message: FromWatcher) => this.onWatcher(message), undefined),
     );
-    // Without the watcher, the next thread that dies could stop all writes.
+    // A watcher failure stops the server. Without the watcher, a thread that terminates during a read would block all
+    // writes.
     watcher.on('error', host.fail);
     watcher.on('exit', () => host.fail(new Error('The thread that watches the attached threads has ended')));
     watcher.unref();
   }
 
   /**
-   * Admits the thread that has started this one. It needs no watcher, because Node.js ends this thread when that one
-   * dies.
+   * Admits the parent thread, which started the server's thread. The parent needs no watcher, because Node.js
+   * terminates the server's thread when its parent exits.
    */
   admitProgram(): ProgramAdmission {
     const { port1, port2 } = new MessageChannel();
-    // The program probes the port with messages, which must not pile up.
+    // Discard the parent thread's liveness probes, which would otherwise accumulate in the port's queue.
     port1.on('message', () => {}).unref();
     this.host.atExit(() => port1.close());
     return { share: this.share, admission: this.admit(PROGRAM, 'program')!, lifeline: port2 };
@@ -100,7 +105,7 @@ export class AttachedThreads {
     this.watcher!.postMessage({ number, flagWord, answer } satisfies ToWatcher);
   }
 
-  /** Gives a thread a slot. Returns null if there is none. */
+  /** Assigns a slot to a thread. Returns null if all slots are in use. */
   private admit(number: number, name: string): Admission | null {
     const { worker, threads } = this;
     if (threads.size === MAX_READERS) return null;
@@ -124,7 +129,7 @@ export class AttachedThreads {
 
   private release(number: number): void {
     const thread = this.threads.get(number);
-    // The thread was refused.
+    // The thread was never admitted, because no slot was free.
     if (thread === undefined) return;
     this.threads.delete(number);
     thread.end();
@@ -143,7 +148,7 @@ export class AttachedThreads {
     this.doorbell.close();
     for (const thread of this.threads.values()) thread.abandon();
     this.threads.clear();
-    // Its end closes the ports of the attached threads, which then let go of the memory.
+    // Terminating the watcher closes the lifelines of the attached threads, which then release the server's memory.
     await this.watcher?.terminate();
   }
 }

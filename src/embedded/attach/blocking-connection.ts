@@ -7,14 +7,14 @@ import type { Channel, ChannelListener } from './channels.ts';
 import type { ServerLink } from './server-link.ts';
 
 /**
- * The connection on which an attached thread makes its synchronous calls. It sends a request, and blocks the thread
- * until the reply is there. A request that ends without its reply closes the connection.
+ * The connection for an attached thread's synchronous calls. It sends a request and blocks the thread until the reply
+ * arrives. If a request fails before its reply arrives, the connection is closed.
  */
 export class BlockingConnection implements ChannelListener {
   private readonly link: ServerLink;
   private readonly channel: Channel;
   private readonly input = new ReplySplitter();
-  /** The replies to the current request so far, and the number that are still outstanding. */
+  /** The replies received so far for the current request. `owed` is the number of replies still outstanding. */
   private readonly replies: Buffer[] = [];
   private owed = 0;
   private db = 0;
@@ -34,7 +34,10 @@ export class BlockingConnection implements ChannelListener {
     return this.exchange(request);
   }
 
-  /** It waits for the reply, because the next request must not run in the old database if this one does not exist. */
+  /**
+   * Sends SELECT and waits for its reply. If SELECT were pipelined and failed, the next request would run in the
+   * previous database.
+   */
   private select(db: number): void {
     const request = new Request();
     request.addCommand(['SELECT', db]);
@@ -52,7 +55,7 @@ export class BlockingConnection implements ChannelListener {
       return requestResult(replies.pop()!, request.wantsBuffers, replies.find(isFailure));
     } finally {
       replies.length = 0;
-      // A late reply would be taken for that of the next request.
+      // Close the channel, because a late reply would be mistaken for the reply to the next request.
       if (this.owed > 0) link.channels.close(channel);
     }
   }
@@ -61,7 +64,7 @@ export class BlockingConnection implements ChannelListener {
 
   onBytes(bytes: Buffer, start: number, end: number): void {
     const { input } = this;
-    // The ring reuses its memory after this call.
+    // Copy the bytes, because the ring reuses its memory after this call.
     input.add(copyOf(bytes, start, end));
     while (input.next()) {
       // A reply that no request is waiting for must not become the result of the next request.

@@ -1,18 +1,18 @@
 /**
- * Several connections over one pair of rings. Both ends use this class. The kind of a ring's message is the number of
- * its channel, and the payload is the next bytes of that channel. An empty payload closes it.
+ * Multiplexes several connections (channels) over one pair of rings. Both ends use this class. The kind of a ring
+ * message is the channel number, and the payload is the channel's next bytes. An empty payload closes the channel.
  *
- * Invariant 1: bytes of any length pass in pieces that fit into the ring, so the shared memory of a link never grows.
- * Invariant 2: each end closes a channel exactly once, and its number is free when both have. So no late bytes reach
- *              its next user.
+ * Invariant 1: data of any length is split into chunks that fit into the ring, so a link's shared memory never grows.
+ * Invariant 2: each end closes a channel exactly once, and the channel number is reused only after both ends have
+ * closed it. Late data therefore never reaches a later channel with the same number.
  */
 import Denque from 'denque';
 import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
 
 export interface ChannelListener {
-  /** Gets the next bytes, buf[start, end). They are valid only during the call. */
+  /** Called with the channel's next bytes, buf[start, end). They are valid only during the call. */
   onBytes(buf: Buffer, start: number, end: number): void;
-  /** Called when all `bytes` of a `send` that returned false are in the ring. */
+  /** Called when a `send` that returned false has been completely written to the ring. `bytes` is its total length. */
   onSent(bytes: number): void;
   /** Called once if the other end closes the channel first, or the link ends. */
   onClosed(): void;
@@ -20,7 +20,7 @@ export interface ChannelListener {
 
 export interface Channel {
   readonly number: number;
-  /** It is null once this end has closed the channel. */
+  /** Null once this end has closed the channel. */
   listener: ChannelListener | null;
 }
 
@@ -29,7 +29,7 @@ export interface ChannelsDeps {
   output: SharedArrayBuffer;
   /** Wakes the other end. */
   bell: { ring(): void };
-  /** Gives a channel that the other end has opened its listener, or closes it. */
+  /** Called when the other end opens a channel. Must set the channel's listener or close the channel. */
   accept(channel: Channel): void;
 }
 
@@ -42,11 +42,13 @@ interface Unsent {
 }
 
 const NO_BYTES = Buffer.alloc(0);
-/** One `poll` takes at most this many pieces, so that a busy link cannot keep the thread from its other work. */
+/** The maximum number of chunks that one `poll` reads, so that a busy link cannot starve the thread's other work. */
 const PIECES_PER_POLL = 256;
 const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
 
-/** One end of a link, for one thread. Nothing arrives, and nothing that had to wait leaves, unless `poll` is called. */
+/**
+ * One end of a link, used by a single thread. Incoming data is delivered, and queued output is sent, only by `poll`.
+ */
 export class Channels {
   private readonly deps: ChannelsDeps;
   private readonly reader: RingReader;
@@ -70,7 +72,8 @@ export class Channels {
   }
 
   /**
-   * Sends buf[start, end). Returns false if the bytes are still needed: they must then stay unchanged until `onSent`.
+   * Sends buf[start, end). Returns false if some bytes were queued because the ring is full. The caller must then leave
+   * the buffer unchanged until `onSent` is called.
    */
   send(channel: Channel, buf: Buffer, start: number, end: number): boolean {
     if (channel.listener === null || start === end) return true;
@@ -80,7 +83,7 @@ export class Channels {
     return next === end;
   }
 
-  /** Closes a channel, and drops what it has not sent. Its listener is not called any more. */
+  /** Closes a channel and discards its unsent data. Its listener is not called again. */
   close(channel: Channel): void {
     if (channel.listener === null) return;
     channel.listener = null;
@@ -89,14 +92,14 @@ export class Channels {
     else this.unsent.push({ channel, buf: NO_BYTES, bytes: 0, start: 0, end: 0 });
   }
 
-  /** Passes on what has arrived, and sends what had to wait. Returns true if more has arrived. */
+  /** Delivers incoming data to the listeners, and sends queued output. Returns true if more input may be pending. */
   poll(): boolean {
     const pieces = this.reader.drain(this.onPiece, PIECES_PER_POLL);
     if (!this.unsent.isEmpty()) this.sendUnsent();
     return pieces === PIECES_PER_POLL;
   }
 
-  /** Closes all channels, because the other end is gone. */
+  /** Closes all channels and notifies their listeners. Call it when the other end has terminated. */
   end(): void {
     this.hasEnded = true;
     this.unsent.clear();
@@ -123,7 +126,7 @@ export class Channels {
     listener?.onClosed();
   }
 
-  /** Writes as much of buf[start, end) as fits, and returns where the rest begins. */
+  /** Writes as much of buf[start, end) as fits into the ring. Returns the offset of the first unwritten byte. */
   private write({ number }: Channel, buf: Buffer, start: number, end: number): number {
     const { writer } = this;
     let pos = start;

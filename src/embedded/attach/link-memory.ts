@@ -1,4 +1,4 @@
-/** What a server and its attached threads share besides the data, and what they send each other to begin. */
+/** The control memory shared by a server and its attached threads, and the messages of the attach handshake. */
 
 import type { MessagePort } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -11,28 +11,35 @@ import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 import type { SharedServer } from '../program-api.ts';
 import type { ReplicaMemory } from '../replica/link-view.ts';
 
-/** Changes with any layout that an attached thread reads: a program may have two copies of the package. */
+/**
+ * Identifies the memory layout that attached threads read. It is checked because an application may load two versions
+ * of the package.
+ */
 export { SKEIN_VERSION as LAYOUT_VERSION } from '../../config/version.ts';
 
 /**
- * What `share()` returns. It has none of the data's memory, because programs keep it for longer than the server lives.
+ * The result of `share()`. It does not reference the data's memory, because applications often retain it after the
+ * server has closed.
  */
 export interface Share extends SharedServer {
-  /** A name that no other server has. */
+  /** A random id that identifies the server. */
   readonly id: string;
   /** The thread in which the server runs. */
   readonly threadId: number;
-  /** The words of CONTROL. */
+  /** The Int32 words indexed by CONTROL. */
   readonly control: SharedArrayBuffer;
 }
 
-/** The Int32 words that all attached threads of a server see. */
+/** Indexes of the Int32 words that are shared by a server and all its attached threads. */
 export const CONTROL = {
-  /** It is 1 when the server has ended. */
+  /** 1 once the server has stopped. */
   closed: 0,
-  /** The id of the watcher's thread once it listens, else 0. */
+  /** The thread id of the watcher once it is listening, and 0 before. */
   watcher: 1,
-  /** Counts the changes of the two words above, and the watcher's answers. Threads that are attaching wait on it. */
+  /**
+   * Incremented when `closed` or `watcher` changes, and when the watcher responds. Attaching threads wait on it with
+   * Atomics.wait.
+   */
   news: 2,
   /** The doorbell of the server for the rings of all attached threads. */
   doorbell: DOORBELL_WORDS,
@@ -44,8 +51,8 @@ export function createControl(): SharedArrayBuffer {
 }
 
 /**
- * Tells all attached threads that the server has ended. Those that wait for a reply notice it within PROBE_MS
- * (server-link.ts).
+ * Signals to all attached threads that the server has stopped. A thread that is blocked on a reply detects this within
+ * PROBE_MS (server-link.ts).
  */
 export function markClosed(control: Int32Array): void {
   Atomics.store(control, CONTROL.closed, 1);
@@ -53,36 +60,44 @@ export function markClosed(control: Int32Array): void {
   Atomics.notify(control, CONTROL.news);
 }
 
-/** The Int32 words of one attached thread. */
+/** Indexes of the Int32 words of one attached thread's slot. */
 export const SLOT = {
   /** The doorbell on which a synchronous call waits. */
   callBell: 0,
   /** The doorbell of the thread's event loop. */
   loopBell: DOORBELL_WORDS,
-  /** It is 1 from a local read until the server collects the counters and touches (read-reports.ts). */
+  /** Set to 1 by a local read, and cleared when the server collects the counters and key accesses (read-reports.ts). */
   hasReport: 2 * DOORBELL_WORDS,
-  /** The watcher sets it to 1 when the thread has died. */
+  /** Set to 1 by the watcher when the thread has terminated. */
   hasDied: 2 * DOORBELL_WORDS + 1,
-  /** The server's doorbells for the transaction rings: that of its event loop, and the one for open transactions. */
+  /**
+   * The server's doorbells for the transaction rings. Its event loop listens on `beginBell`; during an open transaction
+   * it blocks on `transactionBell`.
+   */
   beginBell: 3 * DOORBELL_WORDS,
   transactionBell: 4 * DOORBELL_WORDS,
 } as const;
 
-/** The memory of one attached thread. The next thread gets it after this one's death. */
+/** The shared memory of one attached thread. After that thread terminates, the slot is reused for another thread. */
 export interface SlotMemory {
-  /** The number of its reader flag. */
+  /** The index of the thread's reader flag. */
   readonly reader: number;
-  /** The words of SLOT. */
+  /** The Int32 words indexed by SLOT. */
   readonly words: SharedArrayBuffer;
-  /** The counters of its local reads, as Float64 indexed by COUNTER. */
+  /** The counters of the thread's local reads, as Float64 values indexed by COUNTER. */
   readonly counters: SharedArrayBuffer;
   readonly requests: SharedArrayBuffer;
   readonly replies: SharedArrayBuffer;
-  /** The rings of `db.transaction()`. They are separate, because only they are read while a transaction is open. */
+  /**
+   * The rings for `db.transaction()`. They are separate from the other rings, because the server reads only these while
+   * a transaction is open.
+   */
   readonly transactionRequests: SharedArrayBuffer;
   readonly transactionReplies: SharedArrayBuffer;
   readonly touches: SharedArrayBuffer;
-  /** The number of its local reads as Float64 by command id, and the ring of their durations (attached-calls.ts). */
+  /**
+   * The number of local reads per command id (Float64), and the ring that carries their durations (attached-calls.ts).
+   */
   readonly callCounts: SharedArrayBuffer;
   readonly callReports: SharedArrayBuffer;
 }
@@ -106,12 +121,12 @@ export function createSlot(reader: number): SlotMemory {
   };
 }
 
-/** Returns what wakes the thread of a slot, whether it waits in a call or in its event loop. */
+/** Returns a doorbell that wakes the slot's thread, whether it is blocked in a call or idle in its event loop. */
 export function bellOf(slot: SlotMemory): { ring(): void } {
   return bothBells(slot, SLOT.callBell, SLOT.loopBell);
 }
 
-/** Returns what wakes the server for the transaction rings of a slot, inside or outside a transaction. */
+/** Returns a doorbell that wakes the server for the slot's transaction rings, inside or outside a transaction. */
 export function transactionBellOf(slot: SlotMemory): { ring(): void } {
   return bothBells(slot, SLOT.transactionBell, SLOT.beginBell);
 }
@@ -128,7 +143,7 @@ function bothBells(slot: SlotMemory, firstWord: number, secondWord: number): { r
   };
 }
 
-/** Discards whatever a dead thread has left in its slot. */
+/** Clears the words, counters and rings of a terminated thread's slot, so that the slot can be reused. */
 export function resetSlot(slot: SlotMemory): void {
   const { requests, replies, transactionRequests, transactionReplies, touches, callReports } = slot;
   for (const memory of [slot.words, slot.counters, slot.callCounts]) new Uint8Array(memory).fill(0);
@@ -136,7 +151,7 @@ export function resetSlot(slot: SlotMemory): void {
     resetRing(ring);
 }
 
-/** All that a thread needs to use a server. */
+/** The shared memory that an admitted thread needs to access a server. */
 export interface Admission {
   /** See Share.id. */
   readonly serverId: string;
@@ -145,19 +160,25 @@ export interface Admission {
   readonly shared: SharedMemory;
   readonly journal: JournalMemory;
   readonly settings: SettingsMemory;
-  /** The control words of HOTKEYS and of the event log. They tell whether a tool needs to see every command. */
+  /**
+   * The control words of HOTKEYS and of the event log. They indicate whether HOTKEYS or MONITOR must observe every
+   * command.
+   */
   readonly hotKeys: { readonly control: SharedArrayBuffer };
   readonly eventLog: { readonly control: SharedArrayBuffer };
-  /** The server's clock. */
+  /** The memory of the server's SharedClock. */
   readonly time: SharedArrayBuffer;
-  /** It is null if the server was created without a master. */
+  /** Null if the server was created without `replicaof`. */
   readonly replica: ReplicaMemory | null;
 }
 
-/** The answer to a thread that wants to attach: null if all slots are in use. */
+/** The response to an attach request: null if all slots are in use. */
 export type Answer = Admission | null;
 
-/** What the program of a server with `ownThread` gets to attach. `lifeline` closes when the server's thread ends. */
+/**
+ * The admission for the parent of the server's thread, as with `ownThread`. `lifeline` closes when the server's thread
+ * exits.
+ */
 export interface ProgramAdmission {
   readonly share: Share;
   readonly admission: Admission;

@@ -1,13 +1,13 @@
 /**
- * Runs read commands in an attached thread, with the server's own handlers, under the thread's reader flag.
+ * Runs read commands on an attached thread, using the ordinary command handlers, while the thread's reader flag is set.
  *
- *   raise the flag ─► latches free? ─► state ordinary? ─► keys durable? ─► handler ─► lower the flag
- *                           └────────────────┴──────────────────┴─────────────┴─► no: the server runs the command
+ *   raise the flag ─► latches free? ─► state normal? ─► keys durable? ─► handler ─► lower the flag
+ *                           └────────────────┴────────────────┴─────────────┴─► no: the server runs the command
  *
- * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot
- *              (rule "attached threads only read").
- * Invariant 2: a command that would be refused or have to wait goes to the server. So a local reply is one that it
- *              could have given.
+ * Invariant 1: this code takes no lock and modifies no server memory, except the flag and the thread's own slot
+ * (rule "attached threads only read").
+ * Invariant 2: a command that would be rejected or would have to wait falls back to the server. A local reply is
+ * therefore always a reply that the server could have sent.
  */
 
 import { isLatchFree } from '../../../native-free-shm/sync/latch.ts';
@@ -41,12 +41,18 @@ import type { ReadReporter } from './read-reports.ts';
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const MINUS = 45;
-/** A latch that is still taken after these spins, some tens of microseconds, may be held for long. */
+/**
+ * The spin limit, some tens of microseconds. A latch that is still held after that may be held for a long time, so the
+ * read falls back to the server.
+ */
 const SPINS = 500;
 
-/** One attached thread's object. It has one reply buffer, so a reply is valid only until the next `run`. */
+/**
+ * Executes local reads for one attached thread. It has a single reply buffer, so a reply is valid only until the next
+ * `run`.
+ */
 export class LocalReads {
-  /** It has the RESP3 reply, from position 0, after `run` has returned true. */
+  /** Contains the RESP3 reply, starting at offset 0, after `run` has returned true. */
   readonly reply = new ReplyWriter();
   private readonly ctx: ReadOnlyContext;
   private readonly router: ShardRouter;
@@ -57,7 +63,7 @@ export class LocalReads {
   private readonly flags: ReaderFlags;
   private readonly flagWord: number;
   private readonly wallMs: () => number;
-  /** True for the commands that this thread tries to run, by their id. */
+  /** Indexed by command id: true if this thread may try to run the command locally. */
   private readonly isLocal: readonly boolean[];
 
   /** `wallMs` reads the clock of the server. */
@@ -92,14 +98,15 @@ export class LocalReads {
     this.flags = new ReaderFlags(shared.readers);
     this.flagWord = this.flags.wordOf(slot.reader);
     this.reply.resp = 3;
-    // The server does not know a renamed command by the name that the methods use, and has the error for that.
+    // Exclude commands renamed by `rename-command`. The `db` methods use the original name, for which the server must
+    // return its unknown-command error.
     const commands = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
     this.isLocal = commands.byId.map(
       (command) => fitsAttachedRead(command) && commands.byName(command.fullName) === command,
     );
   }
 
-  /** Runs a command if this thread can. Returns false if the server has to. */
+  /** Tries to run a command on this thread. Returns false if the server must run it instead. */
   run(command: Command, args: Args, db: number): boolean {
     if (!this.isLocal[command.id] || !command.arityFits(args.count)) return false;
     if (db >= this.ctx.spaces[0].databases || command.spec.readsUnnamedKeys?.(args)) return false;
@@ -110,7 +117,7 @@ export class LocalReads {
     if (shard < SEVERAL_SHARDS) return false;
     const clockMs = this.wallMs();
     const began = this.calls.beginCall(command);
-    // The counters of a read that the server repeats must not be reported.
+    // Reset the counters, so that the hits and misses of a read that fell back to the server are not reported.
     const { counters } = this.ctx;
     counters[HITS] = counters[MISSES] = 0;
     if (!this.readUnderFlag(command, args, db, shard, clockMs) || this.mustBeReported()) return false;
@@ -129,8 +136,8 @@ export class LocalReads {
     try {
       return this.enter(shard === SEVERAL_SHARDS ? ALL_LATCHES : shard) && this.read(command, args, db, clockMs);
     } catch {
-      // Besides a refusal this may be a handler's own exception. The server then meets it, too, and answers with its
-      // error.
+      // The exception is either NEEDS_SERVER or a handler's own exception. In the latter case the server hits the same
+      // exception, and replies with the corresponding error.
       this.ctx.large.dropReplies();
       return false;
     } finally {
@@ -138,7 +145,10 @@ export class LocalReads {
     }
   }
 
-  /** Raises the flag at a moment when the command's latches are free. Returns false if they stay taken. */
+  /**
+   * Raises the reader flag at a point when the command's latches are free. Returns false if they remain held for SPINS
+   * attempts.
+   */
   private enter(latch: number): boolean {
     const { flags, flagWord } = this;
     for (let spins = 0; spins < SPINS; spins++) {
@@ -164,12 +174,13 @@ export class LocalReads {
     let isJournalled = false;
     for (let i = 0; i < heldCount; i++) {
       ctx.spaces[held[i]].arena.pool.follow();
-      // Blocked clients are served before anybody sees their element (rule "serve before release").
+      // Blocked clients must be served before any reader sees the element that is meant for them
+      // (rule "serve before release").
       if ((ctx.headerWords[held[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
       nowMs = Math.max(nowMs, ctx.headerTimes[held[i]][SHARD_F64.newestMs]);
       isJournalled ||= this.journals[held[i]].enabled;
     }
-    // The clock has been set back (rule "time per shard").
+    // The clock is behind the shard's time because it was set back, so fall back to the server (rule "time per shard").
     if (nowMs > clockMs + TOLERANCE_MS) return false;
     reply.max = ctx.settings.maxReplyBytes;
     reply.rewind(0);
@@ -177,7 +188,7 @@ export class LocalReads {
     if (isJournalled && !this.isDurable(command, args)) return false;
     command.run!(ctx, args, reply);
     if (ctx.large.active) ctx.large.finish(reply);
-    // A reply over the limit may have stopped unfinished.
+    // A reply that exceeds the size limit may be incomplete, so leave that case to the server.
     return !reply.isCut && reply.pos <= reply.max;
   }
 

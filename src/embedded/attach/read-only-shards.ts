@@ -1,7 +1,7 @@
 /**
- * The shards as an attached thread sees them. Handlers announce every change to the arena before they make it
- * (rule "announce before changing"), so these classes stop a handler while nothing has changed, and the server runs the
- * command instead. That also holds for commands that are added later.
+ * Read-only views of the shards for attached threads. Handlers announce every change to the arena before making it
+ * (rule "announce before changing"), so these classes can abort a handler before anything has changed. The server then
+ * runs the command instead. This also covers commands that are added in the future.
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -12,7 +12,7 @@ import { SHARD_F64, type SharedMemory } from '../../storage/shard/shared-memory.
 import type { SizeLimits } from '../../storage/types/size-limits.ts';
 import type { ReadReporter } from './read-reports.ts';
 
-/** Thrown to leave a handler that only the server can finish. */
+/** Thrown to abort a handler that only the server can complete. */
 const NEEDS_SERVER = new Error('Only the server can run this command');
 
 function refuse(): never {
@@ -23,13 +23,14 @@ class ReadOnlyArena extends Arena {
   override isReadOnly = true;
 
   /**
-   * A dead thread's pin would stay for ever. None is needed, because long values are copied before the flag is lowered.
+   * Does not pin, because the pin of a terminated thread would never be released. No pin is needed, because long values
+   * are copied before the reader flag is lowered.
    */
   override pin(): void {}
   override unpin(): void {}
 }
 
-/** The usage bits are the only bytes that change without an announcement. */
+/** Aborts on updates of the LRU/LFU usage bits, the only bytes that are modified without announcing it to the arena. */
 class ReadOnlyKeyspace extends Keyspace {
   override touch = refuse;
   override touchWritten = refuse;
@@ -50,7 +51,8 @@ export function readOnlySpaces(
 }
 
 /**
- * The context of local reads. It removes nothing that has expired, and reports the use of keys instead of recording it.
+ * The command context for local reads. It never deletes expired data, and it reports key accesses to the server instead
+ * of updating the usage bits.
  */
 export class ReadOnlyContext extends CommandContext {
   private readonly reporter: ReadReporter;
@@ -75,9 +77,9 @@ export class ReadOnlyContext extends CommandContext {
   }
 
   /**
-   * A key reads as missing only if it has expired by the time of its shard. This thread cannot advance that time, and a
-   * command of the server that has read the clock a moment earlier could still prolong the key, which would then return
-   * (rule "time per shard").
+   * Treats a key as expired only if it has also expired by its shard's time, and otherwise aborts the read. This thread
+   * cannot advance the shard's time. A server command that read the clock slightly earlier could still extend the key's
+   * TTL, and the key would then reappear (rule "time per shard").
    */
   override isExpired(ks: Keyspace, h: number): boolean {
     if (!super.isExpired(ks, h)) return false;
@@ -85,8 +87,8 @@ export class ReadOnlyContext extends CommandContext {
   }
 
   /**
-   * Handlers ask this before they remove an expired key or field. Expired fields are left to the server, for the reason
-   * given at `isExpired`.
+   * Handlers call this before deleting an expired key or field. It returns false, or aborts the read if any field in
+   * the database has expired, for the reason given at `isExpired`.
    */
   override leads(shard: number): boolean {
     return this.spaces[shard].fieldExpiries.firstExpiry(this.db) <= this.nowMs && refuse();

@@ -1,12 +1,12 @@
 /**
- * Tells the server about the reads that an attached thread has run itself: their numbers for INFO, and the keys, so
- * that eviction by LRU or LFU does not take them for unused.
+ * Reports an attached thread's local reads to the server: the hit and miss counts for INFO, and the accessed keys
+ * ("touches"), so that LRU and LFU eviction do not treat those keys as unused.
  *
  * The first read after a collection wakes the server, which collects again COLLECT_MS later. Touches that do not fit
- * into the ring until then are dropped. So the server gets a sample, and its work for a thread has a bound however fast
- * that thread reads.
+ * into the ring until then are dropped. The server therefore receives a sample, and its work per thread is bounded
+ * regardless of the read rate.
  *
- *   a touch:  Int32 database | Int32 hash | the key          the kind of the message is the shard
+ *   a touch:  Int32 database | Int32 hash | the key          the message kind is the shard number
  */
 
 import { copyInto } from '../../../native-free-shm/bytes.ts';
@@ -21,7 +21,10 @@ import { CallCollector } from './attached-calls.ts';
 import { SLOT, type SlotMemory } from './link-memory.ts';
 
 const COLLECT_MS = 20;
-/** The ring cannot hold more, so a thread that goes on reading cannot prolong a collection. */
+/**
+ * The maximum number of touches per collection. It covers a full ring, and prevents a thread that keeps reading from
+ * prolonging the collection.
+ */
 const MAX_TOUCHES = 4096;
 const HEADER_BYTES = 8;
 const HAS_REPORT = SLOT.hasReport;
@@ -29,7 +32,7 @@ const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const REPORTED = [HITS, MISSES];
 
-/** The attached thread's end. */
+/** Writes the read reports on the attached thread. */
 export class ReadReporter {
   private readonly counters: Float64Array;
   private readonly words: Int32Array;
@@ -43,7 +46,10 @@ export class ReadReporter {
     this.serverBell = serverBell;
   }
 
-  /** Notes the use of the key in argument `arg`. Returns false if the key is too long for that. */
+  /**
+   * Records an access to the key in argument `arg`, or drops it if the ring is full. Returns false if the key is too
+   * long for a ring message.
+   */
   touch(shard: number, db: number, hash: number, args: Args, arg: number): boolean {
     const { touches } = this;
     const keyBytes = args.length(arg);
@@ -56,7 +62,7 @@ export class ReadReporter {
     return true;
   }
 
-  /** Publishes the reports of a read that has been answered. */
+  /** Publishes the counts and touches of a completed read, and wakes the server unless a report is already pending. */
   finish(hits: number, misses: number): void {
     this.counters[HITS] += hits;
     this.counters[MISSES] += misses;
@@ -67,7 +73,7 @@ export class ReadReporter {
   }
 }
 
-/** The server's end. */
+/** Collects an attached thread's read reports on the server's thread, and applies them to statistics and usage bits. */
 export class ReadCollector {
   private readonly worker: WorkerThread;
   private readonly words: Int32Array;
@@ -96,8 +102,8 @@ export class ReadCollector {
   }
 
   /**
-   * Collects without the timer, which cannot fire while the program calls `server.db` in a loop, and perhaps evicts
-   * keys.
+   * Collects immediately if a collection is overdue. The timer cannot fire while the application calls `server.db` in a
+   * synchronous loop, but such a loop can trigger evictions.
    */
   collectIfDue(): void {
     if (Atomics.load(this.words, HAS_REPORT) === 0) return;

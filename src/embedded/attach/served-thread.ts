@@ -1,6 +1,6 @@
 /**
- * The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients
- * apply to it.
+ * The server end of the link to one attached thread. Each channel is an ordinary client connection, so all client rules
+ * and limits apply to it.
  */
 import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
@@ -13,7 +13,7 @@ import { TransactionServer } from './transaction-server.ts';
 
 const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
 
-/** Runs on the server's thread. The attached thread's requests run only when `poll` is called. */
+/** Serves one attached thread on the server's thread. Its requests are executed only when `poll` is called. */
 export class ServedThread {
   readonly slot: SlotMemory;
   readonly reads: ReadCollector;
@@ -23,8 +23,8 @@ export class ServedThread {
   private readonly transactions: TransactionServer;
   private readonly bell: { ring(): void };
   /**
-   * The latest requests, all of one connection. They run as one batch, which shares a write to the journal and a
-   * wake-up of the thread.
+   * Buffered request bytes, all for the connection `gatheredFor`. They run as one batch, which needs only one journal
+   * write and one wake-up of the attached thread.
    */
   private gathered: Buffer[] = [];
   private gatheredFor: Connection | null = null;
@@ -41,7 +41,7 @@ export class ServedThread {
     this.transactions = new TransactionServer(worker, slot, name);
   }
 
-  /** Runs what the thread has sent. Returns true if there is more. */
+  /** Executes the requests that the thread has sent. Returns true if more input may be pending. */
   poll(): boolean {
     this.reads.poll();
     const more = this.channels.poll();
@@ -49,14 +49,14 @@ export class ServedThread {
     return more;
   }
 
-  /** Closes the connections of a dead thread. A request or transaction of which only a part has come never runs. */
+  /** Closes the connections of a terminated thread. A partially received request or transaction is never executed. */
   end(): void {
     this.channels.end();
     this.transactions.close(true);
     this.reads.collect();
   }
 
-  /** Stops serving after the end of the server, and wakes the thread so that it notices. */
+  /** Stops serving because the server has stopped, and wakes the attached thread so that it detects this. */
   abandon(): void {
     this.transactions.close(false);
     this.bell.ring();
@@ -65,7 +65,7 @@ export class ServedThread {
   private gather(connection: Connection, bytes: Buffer): void {
     if (connection !== this.gatheredFor) this.runGathered();
     this.gatheredFor = connection;
-    // The ring uses its bytes again, and a connection may keep the buffer that it is given, or write into it.
+    // Copy the bytes, because the ring reuses its memory, and a connection may retain or modify its input buffer.
     this.gathered.push(Buffer.from(bytes));
   }
 

@@ -1,4 +1,7 @@
-/** An attached thread's end of its link to the server: the channels, the waiting for replies, and the server's end. */
+/**
+ * The attached thread's end of its link to the server. It opens channels, waits for replies, and detects that the
+ * server has stopped.
+ */
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -9,12 +12,14 @@ import { type Channel, type ChannelListener, Channels } from './channels.ts';
 import { type Admission, CONTROL, markClosed, SLOT, transactionBellOf } from './link-memory.ts';
 
 /**
- * A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is
- * waited for.
+ * The interval at which a blocked call checks that the server's thread still exists. It is not a timeout: a call waits
+ * indefinitely for a slow server.
  */
 const PROBE_MS = 200;
 
-/** Belongs to the attached thread. Replies arrive through its event loop, or while `waitUntil` blocks it. */
+/**
+ * Used on the attached thread. Replies are delivered by its event loop, or by `waitUntil` while the thread is blocked.
+ */
 export class ServerLink {
   readonly channels: Channels;
   readonly serverBell: { ring(): void };
@@ -24,7 +29,10 @@ export class ServerLink {
   private readonly callBell: Doorbell;
   private readonly loopBell: Doorbell;
   private readonly lifeline: MessagePort;
-  /** Node.js returns from `postMessage` whether the other port still exists. Other runtimes may not. */
+  /**
+   * True if `postMessage` returns whether the peer port still exists, as it does in Node.js. Other runtimes may return
+   * nothing.
+   */
   private readonly canProbe: boolean;
   private isListening = false;
   private holds = 0;
@@ -73,12 +81,13 @@ export class ServerLink {
     return channel;
   }
 
-  /** Opens a connection whose replies come through the event loop. */
+  /** Opens a connection whose replies are emitted as 'data' events, normally from the event loop. */
   openStream(): ByteStream {
     const { channels } = this;
     const events = new EventEmitter();
     const channel = this.open({
-      // The ring reuses its memory after the call, and the reader keeps the beginning of a long reply.
+      // Copy the bytes, because the ring reuses its memory after the call, and the consumer retains the start of an
+      // incomplete reply.
       onBytes: (buf, start, end) => events.emit('data', Buffer.from(buf.subarray(start, end))),
       onSent() {},
       onClosed: () => events.emit('close'),
@@ -92,8 +101,8 @@ export class ServerLink {
   }
 
   /**
-   * Keeps the thread alive until the returned function is called, which may be done more than once. Waiting for a
-   * doorbell does not.
+   * Keeps the thread's event loop alive until the returned function is called, because waiting for a doorbell does not
+   * keep it alive. The returned function is idempotent.
    */
   hold(): () => void {
     if (this.holds++ === 0) this.lifeline.ref();
@@ -104,10 +113,13 @@ export class ServerLink {
     };
   }
 
-  /** Blocks the thread, and serves all channels, until `isDone` returns true. Throws if the server ends first. */
+  /**
+   * Blocks the thread, while polling all channels, until `isDone` returns true. Throws SKEIN_SERVER_CLOSED if the
+   * server stops first.
+   */
   waitUntil(isDone: () => boolean): void {
     for (;;) {
-      // Replies that were sent before the end count, so this is read first.
+      // Read the flag before polling, so that replies sent before the server stopped are still delivered.
       const wasClosed = Atomics.load(this.control, CONTROL.closed) !== 0;
       const more = this.channels.poll();
       if (isDone()) return;

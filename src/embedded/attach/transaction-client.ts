@@ -1,4 +1,6 @@
-/** The caller's end of a transaction whose server is on another thread or process (transaction-messages.ts). */
+/**
+ * The client end of a transaction whose server runs on another thread or in another process (transaction-messages.ts).
+ */
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { TRANSACTION_ABORTED } from '../../engine/api/session/open-transaction.ts';
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
@@ -19,7 +21,7 @@ export interface TransactionClientDeps {
   readonly link: ServerLink;
   /** Throws if a request must not be sent. */
   checkRequest(request: Request): void;
-  /** Returns a function that is called while a reply is awaited, and that throws to give up. */
+  /** Returns a function that is called repeatedly while waiting for a reply, and that throws to abandon the wait. */
   watchWait?(mayHaveCommitted: boolean): () => void;
 }
 
@@ -29,7 +31,7 @@ export class TransactionClient implements ChannelListener {
   private channel: Channel | null = null;
   private input = new ReplySplitter();
   private db = 0;
-  /** The error that has ended the open transaction early, or null. */
+  /** The error that aborted the open transaction, or null. */
   private failure: unknown = null;
 
   constructor(deps: TransactionClientDeps) {
@@ -37,8 +39,9 @@ export class TransactionClient implements ChannelListener {
   }
 
   /**
-   * Begins a transaction, optionally under the session and number of CLIENT ONCE. Returns false if the channel has
-   * closed without an answer, and throws the server's refusal. After true, `run` must follow.
+   * Begins a transaction, optionally with a CLIENT ONCE session and sequence number. Returns false if the channel
+   * closed without a response, and throws if the server rejects the transaction. If it returns true, the caller must
+   * call `run` next.
    */
   begin(timeoutMs: number, once: [session: string, number: number] | [] = []): boolean {
     const { link } = this.deps;
@@ -83,7 +86,10 @@ export class TransactionClient implements ChannelListener {
     return replyValue(reply, 0, request.wantsBuffers);
   }
 
-  /** Returns the next message, or null if the channel closes first. Throws the error in an end message. */
+  /**
+   * Sends `bytes` and blocks for the response. Returns null if the channel closes first. Throws if the response is an
+   * end message that contains an error.
+   */
   private exchange(bytes: Buffer): Buffer | null {
     const { link, watchWait } = this.deps;
     const check = watchWait?.(bytes === COMMIT);
@@ -109,7 +115,7 @@ export class TransactionClient implements ChannelListener {
   }
 
   onBytes(buf: Buffer, start: number, end: number): void {
-    // The ring reuses its memory after this call.
+    // Copy the bytes, because the ring reuses its memory after this call.
     this.input.add(copyOf(buf, start, end));
   }
 

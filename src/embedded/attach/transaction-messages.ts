@@ -17,17 +17,17 @@ const END_HEADER = Buffer.from('>1\r\n');
 
 const PLUS = '+'.charCodeAt(0);
 
-/** Encodes a message that is not a command. */
+/** Encodes a control message, such as BEGIN or COMMIT, as a RESP simple string. */
 export function controlMessage(...words: (string | number)[]): Buffer {
   return Buffer.from(`+${words.join(' ')}\r\n`, 'latin1');
 }
 
-/** Returns true if the bytes at `start` begin a result of `controlMessage`. */
+/** Returns true if the message at `start` is a control message rather than a command. */
 export function isControlMessage(buf: Buffer, start = 0): boolean {
   return buf[start] === PLUS;
 }
 
-/** Reverses `controlMessage`. */
+/** Splits a control message into its verb and arguments. */
 export function controlWords(message: Buffer): string[] {
   return message.toString('latin1', 1, message.length - 2).split(' ');
 }

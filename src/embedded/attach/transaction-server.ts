@@ -1,10 +1,10 @@
 /**
  * Serves the transactions of callers on other threads (transaction-messages.ts). No latch may be held across an event
  * loop iteration, so the server's thread blocks on the caller's ring from BEGIN until the commit, the rollback, the
- * caller's death, or the deadline.
+ * caller's termination, or the deadline.
  *
- * Invariant 1: the listeners of the channels only buffer, because the rings are also polled inside a transaction.
- * Invariant 2: at most one transaction begins per event loop iteration, so the other clients are served in between.
+ * Invariant 1: the channel listeners only buffer their input, because the rings are also polled inside a transaction.
+ * Invariant 2: at most one transaction begins per event loop iteration, so other clients are served in between.
  */
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -25,7 +25,10 @@ import { type Channel, type ChannelListener, Channels } from './channels.ts';
 import { bellOf, SLOT, type SlotMemory } from './link-memory.ts';
 import { BEGUN, controlWords, endMessage, isControlMessage } from './transaction-messages.ts';
 
-/** A waiting transaction checks at this interval whether the caller's thread has died. */
+/**
+ * The interval at which an open transaction that is waiting for input checks whether the caller's thread has
+ * terminated.
+ */
 const LIVENESS_CHECK_MS = 10;
 const MULTI_EXEC = '*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nEXEC\r\n';
 const NO_MEMORY = 'the server has no memory for a command or its reply';
@@ -36,7 +39,7 @@ class Caller implements ChannelListener {
   readonly input = new ReplySplitter();
   /** The client that runs MULTI and EXEC, or null before the first BEGIN. */
   connection: Connection | null = null;
-  /** The number of replies to MULTI and EXEC that the connection still owes. */
+  /** The number of replies to MULTI and EXEC that are still outstanding on `connection`. */
   owedReplies = 0;
   /** True after input was dropped for lack of memory. */
   hasGap = false;
@@ -63,7 +66,9 @@ class Caller implements ChannelListener {
   }
 }
 
-/** The server's end of the transaction rings of one slot. Call `close` when the slot's thread or the server ends. */
+/**
+ * The server end of one slot's transaction rings. Call `close` when the slot's thread terminates or the server stops.
+ */
 export class TransactionServer {
   private readonly worker: WorkerThread;
   private readonly name: string;
@@ -76,7 +81,10 @@ export class TransactionServer {
   private readonly ready = new Set<Caller>();
   private readonly reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
 
-  /** CLIENT LIST shows `name`. While `mayBegin` returns false, BEGIN closes its channel. */
+  /**
+   * `name` is the client name in CLIENT LIST. While `mayBegin` returns false, a BEGIN is answered by closing its
+   * channel.
+   */
   constructor(worker: WorkerThread, slot: SlotMemory, name: string, mayBegin = (): boolean => true) {
     this.worker = worker;
     this.name = name;
@@ -101,7 +109,7 @@ export class TransactionServer {
     if (isServerRunning) for (const caller of this.ready) caller.connection?.close();
   }
 
-  /** Returns true if there is more to do. */
+  /** Reads the rings, and begins at most one transaction. Returns true if more work is pending. */
   private poll(): boolean {
     const hasMore = this.channels.poll();
     for (const caller of this.ready) {
@@ -129,7 +137,10 @@ export class TransactionServer {
     return false;
   }
 
-  /** Runs MULTI and EXEC. Like any EXEC, this one may be parked, and calls its body later. */
+  /**
+   * Sends MULTI and EXEC on the caller's connection, with `runBody` as the transaction body. Like any EXEC, this EXEC
+   * may be parked, in which case the body runs later.
+   */
   private begin(caller: Caller, timeoutMs: number, onceName: string, onceNumber: number): void {
     const connection = (caller.connection ??= this.connect(caller));
     if (connection === null) return this.send(caller, endMessage(Buffer.from(TOO_MANY)));
@@ -156,7 +167,10 @@ export class TransactionServer {
     return connection;
   }
 
-  /** The TransactionBody of a caller. */
+  /**
+   * The TransactionBody: executes the caller's commands as they arrive. Returns true after COMMIT, and false after
+   * ROLLBACK or an abort.
+   */
   private runBody(caller: Caller, transaction: OpenTransaction, timeoutMs: number): boolean {
     const deadlineMs = realUptime() + timeoutMs;
     const args = new Args();
@@ -198,7 +212,7 @@ export class TransactionServer {
     if (!isGranted(() => this.send(caller, copyOf(reply.buf, 0, reply.pos)))) transaction.abort(NO_MEMORY);
   }
 
-  /** The bytes must not change afterwards. */
+  /** Sends `bytes` to the caller. The buffer may be queued, so it must not be modified afterwards. */
   private send({ channel }: Caller, bytes: Buffer): void {
     this.channels.send(channel, bytes, 0, bytes.length);
   }

@@ -1,31 +1,38 @@
 /**
- * The watcher: a small thread that learns of the death of attached threads, and lowers their flags. The server's thread
- * cannot do that, because it may be the one that waits for the flag.
+ * The watcher is a small thread that detects the termination of attached threads and lowers their reader flags. The
+ * server's thread cannot do this, because it may itself be blocked waiting for the flag.
  *
  *   attached thread ── one end of a MessageChannel ──► watcher ── came ──► server
  *                   ◄────────────── answer ───────────         ◄─ answer ──
- *   the thread dies, and Node.js closes its end ─────► lowers the flag ── left ──► the slot is free
+ *   the thread exits, and Node.js closes its end ────► lowers the flag ── left ──► the slot is free
  *
- * Node.js closes a thread's ports after its last JavaScript has run, however it ends. So the closed port is proof.
+ * However a thread terminates, Node.js closes its ports only after its last JavaScript has run. A closed port therefore
+ * proves that the thread is no longer reading.
  */
 
 import { Worker } from 'node:worker_threads';
 import { limitsOfThreads } from '../../env/thread-memory.ts';
 import { type Answer, CONTROL, SLOT } from './link-memory.ts';
 
-/** `number` names the attached thread in later messages. */
+/**
+ * Messages from the watcher: a thread requests to attach (`came`) or has terminated (`left`). `number` identifies the
+ * thread.
+ */
 export type FromWatcher =
   | { kind: 'came'; number: number; threadId: number }
   | { kind: 'left'; number: number; wasReading: boolean };
 
-/** `flagWord` is the word of the thread's flag, or -1 if it is refused. */
+/**
+ * The server's response to `came`. `flagWord` is the index of the thread's reader flag word, or -1 if the thread was
+ * not admitted.
+ */
 export interface ToWatcher {
   number: number;
   flagWord: number;
   answer: Answer;
 }
 
-/** It is a text, so that no bundler has to find a file, and no tool changes it. */
+/** The watcher's code. It is a string, so that bundlers need not locate a file and build tools do not transform it. */
 const SOURCE = `
 const { parentPort, threadId, workerData } = process.getBuiltinModule('node:worker_threads');
 const control = new Int32Array(workerData.control);
@@ -74,7 +81,7 @@ announce();
 
 /** Starts the watcher. `flags` is the memory of the ReaderFlags. */
 export function startWatcher(control: SharedArrayBuffer, flags: SharedArrayBuffer): Worker {
-  // The program's preloaded modules and loaders are not needed here.
+  // Clear `execArgv` and `env`, because the watcher does not need the application's preloaded modules and loaders.
   return new Worker(SOURCE, {
     eval: true,
     name: 'skein watcher',

@@ -1,10 +1,11 @@
-/** Connects the call of a connection to an AbortSignal. */
+/** Adds AbortSignal support to a call on a connection. */
 
 type Settle = (outcome: unknown) => void;
 
 /**
- * Returns the promise of the call that `start` begins. An abort calls `onAbort` until the call settles. The listener is
- * removed at that very moment and not in a microtask, because the connection may serve another call by then.
+ * Calls `start` like a Promise executor, and returns the promise. If `signal` aborts before the call settles, `onAbort`
+ * is called. The abort listener is removed synchronously when the call settles, because one microtask later the
+ * connection may already be serving another call.
  */
 export function abortable(
   signal: AbortSignal | undefined,

@@ -2,19 +2,24 @@
 import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import { serverClosed } from '../errors.ts';
 
-/** The `maxStallMs` of a server in this process. A joined process has no limit, because a take-over can take longer. */
+/**
+ * The `maxStallMs` for a server in this process. A joined process uses no limit, because a takeover can take longer.
+ */
 export const MAX_STALL_MS = 5000;
-/** The function of a `watch()` may wait for anything, even for `close()`, so this limit holds in every process. */
+/**
+ * How long `close` waits for `watch()` callbacks. A callback may await anything, even `close()` itself, so this limit
+ * also applies in a joined process.
+ */
 const MAX_WATCH_MS = 5000;
 
-/** Counts the promises of one `Db` that have not settled. Calls that block, such as BLPOP, are not added. */
+/** Tracks the unsettled promises of one `Db`. Blocking calls, such as BLPOP, are not tracked. */
 export class AsyncCalls {
   private readonly calls = new PendingPromises();
   private readonly watches = new PendingPromises();
   private closing: Promise<void> | null = null;
   private refusesCalls = false;
 
-  /** Throws SKEIN_SERVER_CLOSED after `close`, once no `watch()` runs any more. */
+  /** Throws SKEIN_SERVER_CLOSED once `close` has been called and has finished waiting for `watch()` callbacks. */
   checkOpen(): void {
     if (this.refusesCalls) throw serverClosed();
   }
@@ -32,9 +37,9 @@ export class AsyncCalls {
   }
 
   /**
-   * Waits for the running watches, whose functions still need to make calls. Then it refuses new calls, and resolves
-   * when the pending calls have settled. It also resolves when none of them has settled for `maxStallMs`, because
-   * CLIENT PAUSE could delay them without limit.
+   * Waits for running `watch()` callbacks, which may still make calls. Then rejects new calls, and resolves when the
+   * pending calls have settled. It also resolves if no call has settled for `maxStallMs`, because CLIENT PAUSE could
+   * delay the calls indefinitely.
    */
   close(maxStallMs?: number): Promise<void> {
     return (this.closing ??= this.drain(maxStallMs));

@@ -1,4 +1,4 @@
-/** The form of a database that returns promises: `db.async`. db-api.ts describes its methods. */
+/** The promise-based API of a database, `db.async`. Its methods are documented in db-api.ts. */
 import { atCaller, skeinError } from '../errors.ts';
 import { type CallBatch, checkedResults } from './call-batch.ts';
 import { mayBlock } from './command-forms.ts';
@@ -12,7 +12,7 @@ import { addMethods } from './typed-methods.ts';
 import { refuseSurplus } from './usage/argument-errors.ts';
 import { describe, ownRequest, requestOf, selected, type View } from './view.ts';
 
-/** The class behind AsyncDb. `buffers`, `withDatabase` and `withSignal` return new objects that share the runner. */
+/** Implements AsyncDb. `buffers`, `withDatabase` and `withSignal` return new objects that share the runner. */
 export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   readonly #view: View;
   readonly #signal: AbortSignal | undefined;
@@ -109,7 +109,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     return messages;
   }
 
-  /** Returns the reply, or null if the call has nothing to run. */
+  /** Sends the call and returns a promise for its reply. Returns null if the call needs no command, like `del([])`. */
   #run(call: Call): Promise<unknown> | null {
     if (call.words === null) return null;
     const request = requestOf(this.#view, call);
@@ -157,7 +157,10 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   }
 }
 
-/** Returns true for the errors of an embedded replica whose write has run on the master. They have its reply. */
+/**
+ * Returns true for an embedded replica's error about a write that the master has executed. Such an error carries the
+ * master's reply in `result`.
+ */
 function hasReply(error: unknown): error is { result: unknown } {
   const { code } = Object(error);
   return (code === 'SKEIN_REPLICA_BEHIND' || code === 'SKEIN_HISTORY_CHANGED') && 'result' in (error as object);

@@ -1,4 +1,4 @@
-/** Calls that run as one request between MULTI and EXEC, for `multi()`. */
+/** Combines the calls of `multi()` into one request, enclosed in MULTI and EXEC. */
 import { isNativeError } from 'node:util/types';
 import { COMMANDS } from '../../features/list.ts';
 import { isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
@@ -7,11 +7,11 @@ import { Request } from './request.ts';
 import { checkCallable } from './typed-methods.ts';
 import { addressed, syncRunner, type View } from './view.ts';
 
-/** It runs once, and must not run after `add` has thrown. */
+/** The queued calls of one `multi()`. A batch can run only once, and must not run after `add` has thrown. */
 export class CallBatch {
   private readonly request = new Request();
   private readonly calls: Call[] = [];
-  /** True if one of its commands has no synchronous form. */
+  /** True if any queued command is answered by another thread, so that the batch cannot run synchronously. */
   private isAnsweredLater = false;
 
   constructor() {
@@ -30,7 +30,7 @@ export class CallBatch {
     this.isAnsweredLater ||= command !== null && isAnsweredLater(command);
   }
 
-  /** Returns the whole request. */
+  /** Appends EXEC, and returns the complete request. */
   finish(view: View): Request {
     this.request.addCommand(['EXEC']);
     return addressed(this.request, view, this.request.wantsBuffers);
@@ -42,7 +42,9 @@ export class CallBatch {
     return this.resultsOf(syncRunner(view).run(this.finish(view)));
   }
 
-  /** Returns the result or the error of each call for the reply of EXEC, or null if nothing has run. */
+  /**
+   * Converts the reply of EXEC into one result or Error per call. Returns null if the transaction was aborted by WATCH.
+   */
   resultsOf(reply: unknown): unknown[] | null {
     if (reply === null) return null;
     let next = 0;
@@ -68,7 +70,10 @@ function withText(result: unknown): unknown {
   return result;
 }
 
-/** Returns the results. If a command has failed, throws its error with all `results`, because the others have run. */
+/**
+ * Returns `results` if no command failed. Otherwise throws the first error, with all results in its `results` property,
+ * because the other commands were executed.
+ */
 export function checkedResults(results: unknown[] | null): unknown[] | null {
   const failure = results?.find(isNativeError);
   if (failure === undefined) return results;

@@ -1,4 +1,4 @@
-/** Which commands a `Db` runs, and in which form. */
+/** Classifies commands for `Db`: which commands have methods, which can run synchronously, and which are rejected. */
 import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { COMMANDS } from '../../features/list.ts';
@@ -8,22 +8,23 @@ import { skeinError } from '../errors.ts';
 import type { Request } from './request.ts';
 
 /**
- * Commands that concern other connections, or none. The rest of their group changes or shows the state of the caller's.
+ * The commands of the `connection` group that do not depend on the caller's connection. All other commands of that
+ * group read or modify the state of that connection.
  */
 const STATELESS = /^(ping|echo|client\|(list|kill|pause|unpause|unblock|help))$/;
-/** After these commands a connection carries something else than replies, or follows other rules. */
+/** Commands that switch a connection into a special mode, such as a monitor feed or a replication stream. */
 const TAKES_CONNECTION = /^(monitor|p?sync|replconf|asking|readonly|readwrite|script\|debug)$/;
-/** Commands for operators that never ask another thread. */
+/** Administrative commands that never involve another thread, and so reply immediately. */
 const ANSWERED_AT_ONCE = /^(config\|(get|resetstat)|client\|list|(slowlog|commandlog|latency)\|.*)$/;
-/** These have methods although they use no keys. */
+/** Commands that get a typed method although they access no keys. */
 const WITHOUT_KEYS = /^(s?publish|pubsub\|.*|wait|waitaof|script\|(load|exists|flush)|function\|(list|dump))$/;
 
-/** Returns the error of a synchronous call whose reply would have to wait. `reason` completes "… because". */
+/** Creates the SKEIN_MUST_WAIT error for a synchronous call that would have to wait. `reason` completes "… because". */
 export function mustWait(reason: string): Error {
   return skeinError('SKEIN_MUST_WAIT', `The call has not run, because ${reason}. Use db.async, which returns promises`);
 }
 
-/** Returns true if the command makes sense only on a connection of the caller's own. */
+/** Returns true if the command requires a dedicated connection, because it uses or changes connection state. */
 export function needsConnection({ spec, parent, fullName }: Command): boolean {
   const { group } = parent?.spec ?? spec;
   if (group === 'connection') return !STATELESS.test(fullName);
@@ -64,7 +65,7 @@ export function blocksOnRequest({ spec }: Command): boolean {
 export function mayBlock({ command, args }: Pick<Request, 'command' | 'args'>): boolean {
   if (command === null || (command.flagBits & FLAG.blocking) === 0) return false;
   if (!blocksOnRequest(command)) return true;
-  // The names after GROUP and STREAMS can be any words.
+  // Look for the BLOCK option only. Skip the names after GROUP and STREAMS, which could also be spelled "block".
   for (let i = 1; i < args.count && !args.equalsIgnoreCase(i, 'streams'); i++) {
     if (args.equalsIgnoreCase(i, 'block')) return true;
     if (args.equalsIgnoreCase(i, 'group')) i += 2;
@@ -78,7 +79,7 @@ export function commandsOf({ buf, end }: Request): (Command | null)[] {
   reader.authenticated = true;
   const args = new Args();
   const commands: (Command | null)[] = [];
-  // If the reader refuses a frame, the server will, too.
+  // Stop at a frame that cannot be parsed. The server will also reject it.
   for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0; )
     commands.push(COMMANDS.lookupOwn(args));
   return commands;

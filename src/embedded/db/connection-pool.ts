@@ -1,10 +1,10 @@
 /**
- * The connections behind `db.async`. Requests for one database share a connection. A request that may block or be
- * aborted gets a connection to itself, because only closing its connection cancels a request.
+ * The connection pool of `db.async`. Requests for the same database share one connection. A request that may block or
+ * be aborted gets a dedicated connection, because closing the connection is the only way to cancel a request.
  *
- * Invariant 1: requests run in the order of the calls. The server keeps the order only within a connection, so a
- *              request is queued here until the earlier requests on other connections have their replies.
- * Invariant 2: a request that may block starts in its turn, but later requests do not wait for its reply.
+ * Invariant 1: requests execute in call order. The server preserves order only within a connection, so a request is
+ * queued here until earlier requests on other connections have received their replies.
+ * Invariant 2: a request that may block starts in call order, but later requests do not wait for its reply.
  */
 import Denque from 'denque';
 import { mayBlock } from './command-forms.ts';
@@ -12,7 +12,7 @@ import type { CommandRunner, LeasedConnection, PushReceiver } from './command-ru
 import type { Request } from './request.ts';
 import { checkStack } from './stack-check.ts';
 
-/** The max number of connections per database that are kept for the next blocking command. */
+/** The maximum number of idle dedicated connections that are kept per database for later blocking commands. */
 const MAX_IDLE = 4;
 
 export interface PooledConnection extends LeasedConnection {
@@ -35,15 +35,21 @@ interface QueuedRequest<Connection> {
   readonly leased: Lease<Connection> | null;
   resolve(value: unknown): void;
   reject(error: unknown): void;
-  /** Stops listening to `signal`. Once the request has started, only its connection knows whether it has run. */
+  /**
+   * Removes the abort listener from `signal`. Once the request has started, its connection handles aborts, because only
+   * the connection can determine whether the request was executed.
+   */
   detach(): void;
 }
 
-/** Opens its connections on first use, and replaces closed ones. The caller of `lease` must close what it gets. */
+/**
+ * Opens connections on first use, and replaces closed connections. The caller of `lease` must close the leased
+ * connection.
+ */
 export class ConnectionPool<Connection extends PooledConnection> implements Pick<CommandRunner, 'runAsync' | 'lease'> {
   /**
-   * The connection of the requests that later requests must wait for, or null if there are none. A runner waits for
-   * null before it runs a synchronous request.
+   * The connection with in-flight requests that later requests must wait for, or null if there is none. A runner waits
+   * until this is null before it runs a synchronous request.
    */
   active: Connection | null = null;
   private readonly openConnection: (db: number) => Connection;
@@ -77,7 +83,10 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     };
   }
 
-  /** Rejects the queued requests if they wait for `connection`, whose server does not answer. */
+  /**
+   * Rejects all queued requests if they are waiting for `connection`. Called when that connection's server is
+   * unresponsive.
+   */
   rejectQueuedBehind(connection: Connection, error: unknown): void {
     if (connection === this.active) while (!this.queue.isEmpty()) this.queue.shift()!.reject(error);
   }
@@ -124,7 +133,10 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     return this.send(this.takeExclusive(db), request, signal);
   }
 
-  /** Returns a connection for one request. It is free again with the reply, in time for the next queued request. */
+  /**
+   * Returns a dedicated connection for one request. It returns to the idle list as soon as the reply arrives, in time
+   * for the next queued request.
+   */
   private takeExclusive(db: number): Connection {
     const idle = this.idle.get(db)?.filter(({ isClosed }) => !isClosed) ?? [];
     const connection = idle.pop() ?? this.connect(db);
@@ -166,7 +178,10 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
   };
 }
 
-/** WAIT and WAITAOF count all changes so far, so they need not share a connection with the writes. */
+/**
+ * Returns true if the request can use the shared connection. WAIT and WAITOF may use a dedicated connection, because
+ * they cover all changes so far, not only the writes of their own connection.
+ */
 function isShareable(request: Request, signal: AbortSignal | undefined): boolean {
   return signal === undefined && !mayBlock(request);
 }

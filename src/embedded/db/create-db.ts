@@ -1,4 +1,4 @@
-/** The synchronous form of a database, over any CommandRunner. db-api.ts describes its methods. */
+/** The synchronous API of a database, built on any CommandRunner. Its methods are documented in db-api.ts. */
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { atCaller, skeinError } from '../errors.ts';
 import { AsyncCalls } from './async-calls.ts';
@@ -18,8 +18,8 @@ import { refuseSurplus } from './usage/argument-errors.ts';
 import { addressed, callNow, describe, ownRequest, runNow, selected, syncRunner, type View } from './view.ts';
 
 /**
- * Returns database 0 of a runner, with strings as results. A runner must have only one. Its owner closes `asyncCalls`
- * before the server.
+ * Creates the `Db` for database 0 of a runner, with string results. Call it only once per runner. The caller must close
+ * `asyncCalls` before it closes the server.
  */
 export function createDb(runner: CommandRunner, asyncCalls = new AsyncCalls()): Db {
   addMethods(SyncDb, SyncDb.methodOf);
@@ -51,7 +51,8 @@ class SyncDb extends Scans<Generator<unknown>> {
     const name = command.fullName.toUpperCase();
     const writes = mayWrite(command);
     const { shape } = results.at(-1)!;
-    // The most frequent calls have a word for each parameter and nothing else. They need no list of words.
+    // Fast path for the most common calls, which pass one string or number per required parameter and no options. It
+    // encodes the arguments directly, without building an intermediate array.
     return function plain(...given) {
       try {
         if (given.length !== count) return general.apply(this, given);
@@ -104,7 +105,7 @@ class SyncDb extends Scans<Generator<unknown>> {
 
   multi(...surplus: unknown[]): QueuedCommands {
     refuseSurplus(surplus, 'multi', MULTI_USAGE);
-    // Any EXEC would end the watch.
+    // This transaction must not run inside `watch()`, because any EXEC would clear the watched keys.
     return this.#multi(() => !this.#view.scope.isWatching);
   }
 
@@ -146,7 +147,10 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 }
 
-/** Returns true if the required parameters are the words of the command as they are, and it never has to wait. */
+/**
+ * Returns true if the method's required parameters map one-to-one to the command's arguments, and the command never has
+ * to wait.
+ */
 function hasPlainCalls({ command, parts, parameters, options, results }: Signature): boolean {
   return (
     parts.slice(1).every(({ kind }) => kind === 'parameter' || kind === 'option') &&

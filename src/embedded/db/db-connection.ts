@@ -12,10 +12,13 @@ const PUSH = '>'.charCodeAt(0);
 const MINUS = '-'.charCodeAt(0);
 const HELLO = Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n');
 
-/** What is needed of a Request to send it. */
+/** The members of Request that are needed to send it. */
 export type SentRequest = Pick<Request, 'db' | 'frames' | 'wantsBuffers' | 'copyBytes'>;
 
-/** The part of a Duplex that is needed. The bytes of a 'data' event must never change, for they may be kept. */
+/**
+ * The subset of Duplex that DbConnection uses. The buffer of a 'data' event must never be modified, because the
+ * connection may retain it.
+ */
 export interface ByteStream {
   write(bytes: Buffer): unknown;
   destroy(): unknown;
@@ -25,10 +28,10 @@ export interface ByteStream {
 }
 
 interface Pending {
-  /** The number of replies that are still to come. The last one is the result. */
+  /** The number of outstanding replies. The last reply is the result. */
   replies: number;
   readonly wantsBuffers: boolean;
-  /** The first error among the other replies. */
+  /** The first error among the replies that precede the last one. */
   cause: unknown;
   resolve(value: unknown): void;
   reject(error: unknown): void;
@@ -36,8 +39,8 @@ interface Pending {
 }
 
 /**
- * A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies
- * to requests. It serves one database, and stays closed once its stream has ended.
+ * A client connection for `db.async`. It speaks RESP3 over any byte stream, and matches replies to requests in order.
+ * It serves one database, and does not reconnect after its stream has closed.
  */
 export class DbConnection implements PooledConnection {
   isClosed = false;
@@ -51,14 +54,14 @@ export class DbConnection implements PooledConnection {
   private pushesAsBuffers = false;
   private readonly db: number;
   /**
-   * The requests that wait for the reply to SELECT, or null after that reply. If they were sent at once, they would run
+   * Requests that are buffered until SELECT has succeeded, or null afterwards. If they were pipelined, they would run
    * in database 0 after a failed SELECT.
    */
   protected unsent: Buffer[] | null = null;
 
   /**
-   * All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves
-   * unanswered. `hello` is the first command, which must choose RESP3 and, if the server needs that, log in.
+   * All requests must be for database `db`. `closedError` creates the error for requests that are unanswered when the
+   * stream closes. `hello` is the first command; it must select RESP3, and authenticate if the server requires it.
    */
   constructor(stream: ByteStream, db: number, closedError: () => Error, hello: Buffer = HELLO) {
     this.stream = stream;
@@ -79,7 +82,7 @@ export class DbConnection implements PooledConnection {
     return this.first === null;
   }
 
-  /** An abort closes the connection, which takes back a command that waits. */
+  /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
   runAsync(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (request.db !== this.db) throw new Error(`A request for database ${request.db} came to database ${this.db}`);
     return this.sendRequest(request, request.frames, signal);
@@ -148,7 +151,7 @@ export class DbConnection implements PooledConnection {
     }
     if (buf[start] === PUSH && !hasFailed && String((value as unknown[])[0]).endsWith('message'))
       return this.receiver?.onPush(value as unknown[], end - start);
-    // Nothing was asked, or a subscription has failed as a whole.
+    // Close the connection after an unsolicited reply, or after an error that rejects a whole subscription.
     if (pending === null || (this.receiver !== null && buf[start] === MINUS))
       return this.end(hasFailed ? value : skeinError('SKEIN_INVALID_STATE', 'The server has ended the subscription'));
     if (--pending.replies > 0) {

@@ -20,12 +20,15 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import { textOf } from './reply-values.ts';
 
-// The compiler turns constants of this module into immediates.
+// Module-level copies of imported constants, which the compiler can inline as immediates.
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const STRING = TYPE_STRING;
 const GENERATION = GENERATION_BITS;
-/** Longer values are copied outside the latch. */
+/**
+ * The size limit for the request and the value. Longer values go through the dispatcher, which copies them outside the
+ * latch.
+ */
 const MAX_BYTES = 16 * 1024;
 
 /** Answers GET on the server's thread. It acquires and releases the latch itself. */
@@ -68,7 +71,8 @@ export class GetFastPath {
     const { command, dispatcher } = this;
     return (
       dispatcher.calls.isUnobserved(command) &&
-      // The context still describes the last operation. If that operation had listeners, this one probably has too.
+      // `ctx` still describes the previous operation. If that operation had listeners, this GET probably has listeners
+      // as well.
       this.executor.ctx.listening === 0 &&
       command.arityFits(args.count) &&
       args.frameEnd <= MAX_BYTES &&
@@ -78,7 +82,10 @@ export class GetFastPath {
     );
   }
 
-  /** Returns true if no reply would have to wait for a latched shard's journal (rule "durable before visible"). */
+  /**
+   * Returns true if no reply would have to wait for the shard's journal (rule "durable before visible"). The caller
+   * must hold the shard's latch.
+   */
   private isStored(shard: number): boolean {
     const journal = this.journals[shard];
     if (!journal.enabled) return true;

@@ -9,14 +9,14 @@ import { makeOwnClient } from './own-client.ts';
 
 /** The client's end of a PipeSocket. Unlike a Duplex, it can make progress without the event loop. */
 class LocalStream implements ByteStream {
-  /** It is null after the close, because the program may keep its `db` for longer than the server lives. */
+  /** Null after the connection has closed, because the application may retain its `db` after the server has stopped. */
   socket: PipeSocket | null;
   private readonly send: (message: ToServer) => void;
   private readonly received: ToClient[] = [];
   private readonly listeners: Partial<Record<string, (bytes?: Buffer) => void>> = {};
 
   constructor(worker: WorkerThread) {
-    // Replies are delivered in a microtask, because the client must not run inside the server.
+    // Deliver replies in a microtask, because client code must not run on the server's call stack.
     this.socket = new PipeSocket(worker, {
       send: (message) => void (this.received.push(message) === 1 && Promise.resolve().then(this.deliver)),
     });
@@ -49,7 +49,10 @@ class LocalStream implements ByteStream {
   };
 }
 
-/** A DbConnection whose requests a synchronous call can complete, so that the call does not overtake them. */
+/**
+ * A DbConnection that can be driven synchronously. A synchronous call first completes its pending requests, so that the
+ * call does not overtake them.
+ */
 export class LocalConnection extends DbConnection {
   private readonly local: LocalStream;
 
@@ -59,19 +62,25 @@ export class LocalConnection extends DbConnection {
     this.local = local;
   }
 
-  /** True if a command of this connection is parked: by a pause, a latch, or until another thread answers. */
+  /**
+   * True if a command of this connection is parked: waiting for a pause to end, for a latch, or for another thread's
+   * response.
+   */
   get isParked(): boolean {
     return this.local.socket?.connection?.session.parked === true;
   }
 
-  /** True if a command has begun whose reply needs the event loop, such as SAVE. */
+  /** True if a command has started that cannot complete without the event loop, such as SAVE. */
   get awaitsEventLoop(): boolean {
     if (!this.isParked) return false;
     const { spliced, lastCommand } = this.local.socket!.connection!.session;
     return spliced !== null || (lastCommand >= 0 && isAnsweredLater(COMMANDS.byId[lastCommand]));
   }
 
-  /** True if all requests have run. Their replies may still wait for an fsync, which later calls need not do. */
+  /**
+   * True if all requests have been executed. Their replies may still be waiting for an fsync, but later calls need not
+   * wait for it.
+   */
   get hasRunAll(): boolean {
     return this.unsent === null && this.local.socket?.hasInput !== true && (!this.isParked || this.awaitsEventLoop);
   }

@@ -1,11 +1,11 @@
 /**
- * Runs requests on the thread of the server. It is a client like any other, with a connection, but its commands go
- * straight to the dispatcher and its replies are read where they are written.
+ * Runs requests on the server's own thread. The runner is an ordinary client with a connection, but its commands go
+ * directly to the dispatcher, and its replies are decoded in place in the worker's reply buffer.
  *
- *   run ──► would it wait for long? refuse ──► Dispatcher ──► write the journal ──► reply buffer ──► value
+ *   run ──► reject if it would wait long ────► Dispatcher ──► write the journal ──► reply buffer ──► value
  *                                                  │ parked            │ not written or synced yet
  *                                                  ▼                   ▼
- *                                               `awaitReply`: does the event loop's work, until the outbox hands over the reply
+ *                                               `awaitReply`: does the event loop's work until the outbox releases the reply
  *
  * Invariant 1: a result is returned only when the outbox would send it (rule "durable before visible").
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
@@ -39,20 +39,20 @@ import { checkSize, SMALL_BYTES } from './request-size.ts';
 import { checkStack } from './stack-check.ts';
 import { LocalTransaction, type LocalTransactionDeps } from './transactions/local-transaction.ts';
 
-/** A call gives up if it could not begin within this time. */
+/** A call throws SKEIN_MUST_WAIT if it cannot start within this time. */
 const MAX_WAIT_MS = 5000;
-/** A call that waits tries this often before it begins to sleep between the attempts. */
+/** The number of times that a waiting call polls before it starts to sleep between attempts. */
 const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
 const MINUS = 45;
 const [MULTI, EXEC] = [Args.of('MULTI'), Args.of('EXEC')];
-/** Stands for a transaction where a request is needed. */
+/** A placeholder request that `transaction` passes to `begin`. */
 const TRANSACTION_REQUEST = new Request();
 const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some of its steps may have run';
 
 /**
- * The CommandRunner of `server.db`. `run` blocks the thread until the reply may leave; `runAsync` uses a
- * ConnectionPool.
+ * The CommandRunner of `server.db`. `run` blocks the thread until the reply may be released to the caller. `runAsync`
+ * uses a ConnectionPool.
  */
 export class LocalRunner implements CommandRunner {
   private readonly worker: WorkerThread;
@@ -61,18 +61,18 @@ export class LocalRunner implements CommandRunner {
   private readonly pool: ConnectionPool<LocalConnection>;
   private readonly fastPath: GetFastPath;
   private readonly transactionDeps: LocalTransactionDeps;
-  /** With `rename-command`, only the dispatcher knows which command a name stands for. */
+  /** True if `rename-command` is set. Only the dispatcher can then resolve a command name. */
   private readonly hasRenames: boolean;
   private readonly databases: number;
-  /** Null before the first call, and after the server has closed it (CLIENT KILL, a limit). */
+  /** Null before the first call, and after the server has closed the connection (CLIENT KILL or a client limit). */
   private connection: Connection | null = null;
-  /** A reply that has come through the outbox. */
+  /** A reply that the outbox has delivered and `takeAnswer` has not consumed yet. */
   private answer: Buffer | null = null;
   private isRunning = false;
   /** True if a connection with watched keys has been closed, so that its transaction must not run. */
   private hasLostWatch = false;
   private isWatching = false;
-  /** The max size of a reply, as for any other client. */
+  /** The maximum reply size, which is the same as for any other client. */
   private maxReplyBytes = 0;
 
   constructor(worker: WorkerThread, acceptor: Acceptor, host: EmbeddedHost) {
@@ -92,7 +92,8 @@ export class LocalRunner implements CommandRunner {
       if (host.hasEnded) throw this.closedError();
       return new LocalConnection(this.worker, db, () => this.closedError());
     });
-    // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
+    // Drop the references to the server, because the application may retain its `db`. Each call checks `hasEnded`
+    // before it uses these fields.
     host.afterThreads(() =>
       Object.assign(this, { worker: null, upkeep: null, fastPath: null, transactionDeps: null, connection: null }),
     );
@@ -142,13 +143,13 @@ export class LocalRunner implements CommandRunner {
       throw transaction.abortError ?? error;
     } finally {
       if (session !== undefined) session.transactionBody = null;
-      // EXEC leaves MULTI open if rename-command has removed it.
+      // If `rename-command` has disabled EXEC, the session is still in MULTI, so reset it.
       if (!this.host.hasEnded) session?.endMulti();
       this.isRunning = false;
     }
   }
 
-  /** True while the function of `transaction()` may be running, with all latches held. */
+  /** True while the callback of `transaction()` may be running, with all latches held. */
   get isInTransaction(): boolean {
     return this.connection !== null && this.connection.session.transactionBody !== null;
   }
@@ -157,7 +158,10 @@ export class LocalRunner implements CommandRunner {
     if (this.isRunning || this.host.hasEnded || this.worker.executor.ctx.inScript) throw this.unusableError();
   }
 
-  /** Does the event loop's work until the earlier calls of `db.async` have run. Throws if they cannot run now. */
+  /**
+   * Does the event loop's work inline until all earlier `db.async` calls have been executed. Throws if they cannot be
+   * executed now.
+   */
   private awaitAsyncCalls(): void {
     const { pool, worker } = this;
     const { uptimeMs } = worker.host.clock;
@@ -202,7 +206,7 @@ export class LocalRunner implements CommandRunner {
     return text === undefined ? this.runOne(session, request) : text;
   }
 
-  /** Runs WATCH or UNWATCH. No UNWATCH follows a first WATCH that fails, so that must leave nothing behind. */
+  /** Runs WATCH or UNWATCH. A failed first WATCH must leave `isWatching` false, because no UNWATCH follows it. */
   private runWatch(request: Request): unknown {
     const isWatch = request.command!.fullName === 'watch';
     if (!isWatch) this.isWatching = this.hasLostWatch = false;
@@ -250,7 +254,7 @@ export class LocalRunner implements CommandRunner {
       return replyValue(reply.buf, start, wantsBuffers);
     } finally {
       reply.rewind(start);
-      // Even a read has something for replicas, if it has removed a key that had expired.
+      // Publish after reads as well: a read that deleted an expired key has produced a record for replicas.
       this.publish();
     }
   }
@@ -284,8 +288,9 @@ export class LocalRunner implements CommandRunner {
   }
 
   /**
-   * Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it.
-   * `single` is the command, unless it is unknown or part of a transaction.
+   * Dispatches one command. Returns true if its reply is at the end of the reply buffer and may be returned to the
+   * caller. Otherwise the caller must get the reply from `awaitReply`. `single` is the command, or null if it is
+   * unknown or part of a transaction.
    */
   private dispatch(session: Session, single: Command | null, args: Args): boolean {
     const { dispatcher, reply, executor } = this.worker;
@@ -310,14 +315,14 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Returns the command if the lookup of its name can be skipped, and otherwise null. */
+  /** Returns `command` if the dispatcher can skip looking up its name, and otherwise null. */
   private knownCommand(command: Command | null): Command | null {
     return command?.oneKey === true && !this.hasRenames ? command : null;
   }
 
   /**
-   * Writes the journals that the reply shows, and syncs them after a write under `always`. Returns true if it need not
-   * wait for anything else.
+   * Writes the journals whose changes the reply exposes, and syncs them after a write under `appendfsync always`.
+   * Returns true if the reply need not wait any longer.
    */
   private isStored(): boolean {
     const { durability, executor } = this.worker;
@@ -330,7 +335,7 @@ export class LocalRunner implements CommandRunner {
       if (!journal.drain() || durability.diskBroken()) return false;
       const needsSync = batch.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
       if (!needsSync || journal.durable() >= Math.min(batch.shown[shard], journal.head())) continue;
-      // A read must be able to give up, so it leaves the sync to the journal thread.
+      // A read must be able to time out, so it leaves the fsync to the journal thread instead of blocking in it.
       if (!batch.wrote) return false;
       durability.control.requestSyncOf(shard);
       mustSync = true;
@@ -338,7 +343,7 @@ export class LocalRunner implements CommandRunner {
     return !mustSync || durability.syncBlocking();
   }
 
-  /** Wakes the clients that the command has served, subscribers, and replicas. */
+  /** Wakes the blocked clients that the command has served, and notifies subscribers and replicas. */
   private publish(): void {
     try {
       this.worker.dispatcher.publish();
@@ -347,7 +352,7 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Waits for a command that is parked, or whose reply the outbox holds. Returns the reply. */
+  /** Blocks until a parked command has completed, or the outbox has released its reply. Returns the reply. */
   private awaitReply(session: Session): Buffer {
     const { worker } = this;
     const { uptimeMs } = worker.host.clock;
@@ -357,12 +362,13 @@ export class LocalRunner implements CommandRunner {
       const { slices } = worker.dispatcher;
       const answer = this.takeAnswer(session);
       if (answer !== null) return answer;
-      // A command that runs in steps is not waiting, however long it takes.
+      // Restart the timeout after each step: a command that runs in steps is making progress, however long it takes.
       if (worker.dispatcher.slices !== slices) {
         waitsSinceMs = uptimeMs();
         attempt = 0;
       }
-      // A write that has run cannot be taken back, so its caller must wait for the disk.
+      // Only parked commands and reads may time out. An executed write cannot be undone, so its caller must wait for
+      // the disk.
       const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
       const obstacle = this.obstacleOf(session.parked, mayGiveUp, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) {
@@ -374,7 +380,10 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Does the event loop's work once. Returns the reply, or null if it has not come. Throws if it never will. */
+  /**
+   * Does the event loop's work once. Returns the reply, or null if it has not arrived yet. Throws if it can no longer
+   * arrive.
+   */
   private takeAnswer(session: Session): Buffer | null {
     const { access, durability } = this.worker;
     if (session.parked && access.latches.some((latch) => latch.holder() === ACCEPTOR))
@@ -390,16 +399,18 @@ export class LocalRunner implements CommandRunner {
     throw replyError('UNKNOWN The disk has failed, so the outcome of the call is not known');
   }
 
-  /** Returns the error with which a call gives up after it has waited for `waitedMs`, or null if it goes on waiting. */
+  /**
+   * Returns the error with which a call should fail after waiting for `waitedMs`, or null if it should keep waiting.
+   */
   private obstacleOf(isParked: boolean, mayGiveUp: boolean, waitedMs: number): Error | null {
-    // These states end only when the event loop turns.
+    // A pause or a brief load ends only when the event loop runs, so blocking would never succeed.
     const bits = isParked ? this.worker.access.stateBits() : 0;
     if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');
     if ((bits & STATE.briefLoad) !== 0) return replyError(LOADING);
     return mayGiveUp && waitedMs > MAX_WAIT_MS ? mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`) : null;
   }
 
-  /** Takes back the command that waits, as the end of any client does. Returns `error`. */
+  /** Cancels the waiting command by closing the connection, as if the client had disconnected. Returns `error`. */
   private giveUp(error: Error): Error {
     this.connection?.close();
     return error;
@@ -414,8 +425,8 @@ export class LocalRunner implements CommandRunner {
   }
 
   /**
-   * Ends the server for an error of its own, as the event loop would (embedded-host.ts). Returns the error for the
-   * caller.
+   * Stops the server after an internal error, as the host does for errors in event loop callbacks (embedded-host.ts).
+   * Returns the error to throw to the caller.
    */
   private failure(error: unknown): Error {
     this.host.fail(error);
@@ -431,7 +442,7 @@ export class LocalRunner implements CommandRunner {
   }
 
   private closedError(): Error {
-    // A server with a journal closes its connections some time before its end.
+    // Also check `stopping`: a server with an AOF closes its connections some time before it has fully stopped.
     if (this.host.hasEnded || this.worker.access.process[PROCESS.stopping] !== 0) return serverClosed();
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',

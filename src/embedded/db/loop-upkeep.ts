@@ -1,16 +1,22 @@
 /**
- * Keeps a server going while the program makes synchronous calls and does not return to the event loop: the clock
- * advances, keys expire, and subscribers and replicas get their output.
+ * Performs the server's periodic work while the application makes synchronous calls without returning to the event
+ * loop: it advances the clock, expires keys, and sends output to subscribers and replicas.
  */
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 
-/** A frozen clock does not show that time passes, so the other clocks are read after this many calls at the latest. */
+/**
+ * Maintenance is checked at least once per this many calls, because a frozen wall clock does not reveal that time is
+ * passing.
+ */
 const CALLS_PER_READING = 1024;
-/** The event loop's work is done this often while the loop stands still. */
+/** The interval between maintenance runs while the event loop is blocked. */
 const UPKEEP_MS = 10;
 
-/** Before each synchronous command, the caller asks `isDue`, and calls `run` if that is true. */
+/**
+ * Runs maintenance inline between synchronous calls. Before each command, the caller checks `isDue`, and calls `run` if
+ * it returns true.
+ */
 export class LoopUpkeep {
   /** See Clock.monotonicMs. */
   monotonicMs = 0;
@@ -19,7 +25,7 @@ export class LoopUpkeep {
   private readonly wallMs: () => number;
   private lastWallMs = 0;
   private callsLeft = 0;
-  /** The uptime of the next upkeep, or infinity if the event loop has turned since the last call. */
+  /** The uptime at which maintenance is next due, or infinity if the event loop has run since the last call. */
   private dueMs = Number.POSITIVE_INFINITY;
 
   constructor(worker: WorkerThread, acceptor: Acceptor) {
@@ -29,16 +35,16 @@ export class LoopUpkeep {
   }
 
   /**
-   * Returns true if `run` must be called before the next command. All calls of one millisecond share that work, unless
-   * a setting changes.
+   * Returns true if `run` must be called before the next command. Calls within the same millisecond share one `run`,
+   * unless a setting has changed.
    */
   isDue(): boolean {
     return this.wallMs() !== this.lastWallMs || --this.callsLeft < 0 || this.worker.settings.needsRefresh;
   }
 
   /**
-   * Brings the thread's times and settings up to date, and does the event loop's work if that has had no turn for a
-   * while.
+   * Refreshes the thread's cached times and settings. Also runs maintenance if the event loop has been blocked for
+   * MAINTENANCE_INTERVAL_MS.
    */
   run(): void {
     const { worker } = this;
@@ -55,14 +61,15 @@ export class LoopUpkeep {
       worker.maintenance.run();
       worker.localExpiries.sweep(worker.executor.clockMs);
       worker.replication.trim();
-      // Only pages that are first used after this become huge, and programs often load all their data in one loop.
+      // Request huge pages now: the request affects only pages first touched afterwards, and applications often load
+      // all their data in one synchronous loop.
       this.acceptor.freePages.askForHugePages();
       this.serveOthers();
       this.dueMs = worker.timing.now() + UPKEEP_MS;
     }
   }
 
-  /** Runs the commands that waited, and sends the output that is ready. */
+  /** Runs other clients' waiting commands, and sends all pending output. */
   serveOthers(): void {
     const { worker } = this;
     worker.onWake();

@@ -1,4 +1,4 @@
-/** One call of a method, in whichever form: the words to run, and how their reply becomes the result. */
+/** Translates one method call, synchronous or not, into the command to run and the conversion of its reply. */
 import type { Command } from '../../engine/api/command.ts';
 import { skeinError } from '../errors.ts';
 import { type Given, isSet, splitArguments, wordsOf } from './method-words.ts';
@@ -6,17 +6,23 @@ import type { Signature } from './signature.ts';
 import type { MethodResult } from './values/method-results.ts';
 import { type Shape, unchanged } from './values/shapes.ts';
 
-/** It does not change if the program changes the objects that it has passed. */
+/** A prepared method call. It is unaffected if the application later modifies the objects that it passed. */
 export interface Call {
-  /** It is null if there is nothing to run, as for `del([])`. Then `shape` needs no reply. */
+  /**
+   * The command name and arguments, or null if no command needs to run, as for `del([])`. `shape` then ignores its
+   * reply argument.
+   */
   readonly words: readonly unknown[] | null;
-  /** Without it the command is looked up. */
+  /** The command, or undefined if it must be looked up by name. */
   readonly command: Command | undefined;
   readonly wantsBuffers: boolean;
   readonly shape: Shape;
 }
 
-/** With an empty list these do nothing, although Redis refuses them. Their result is 0, an empty array or OK. */
+/**
+ * Commands whose methods are no-ops for an empty list, although Redis would reject the command. The result is 0, an
+ * empty array or OK.
+ */
 const IDLE_IF_EMPTY = new Set(
   [
     'del unlink exists touch mget mset msetnx msetex sadd srem smismember sunion zadd zrem zmscore zunion geoadd',
@@ -25,10 +31,15 @@ const IDLE_IF_EMPTY = new Set(
     'json.mget json.mset bf.madd bf.mexists',
   ].flatMap((names) => names.split(' ')),
 );
-/** These return the length of the list, also if they add nothing. */
+/**
+ * The push commands. With an empty list their methods run LLEN instead, because the result is the length of the list.
+ */
 const PUSHES = /^[lr]pushx?$/;
 
-/** Throws SKEIN_INVALID_ARGUMENT if the arguments do not fit; the server checks the rest. */
+/**
+ * Prepares the call of a typed method. Throws SKEIN_INVALID_ARGUMENT if the arguments do not match the signature. The
+ * server validates their values.
+ */
 export function methodCall(signature: Signature, args: readonly unknown[], wantsBuffers: boolean): Call {
   const { command } = signature;
   const given = splitArguments(signature, args);
@@ -55,14 +66,17 @@ function resultFor({ results, parameters, options }: Signature, given: Given): M
   })!;
 }
 
-/** Returns the call for `call(name, …)` or `call([name, …])`, whose result is the reply. */
+/** Prepares `call(name, …)` or `call([name, …])`, whose result is the unconverted reply. */
 export function wordsCall(args: unknown[], wantsBuffers: boolean): Call {
   const words = args.length === 1 && Array.isArray(args[0]) ? args[0] : args;
   if (words.length === 0) throw skeinError('SKEIN_INVALID_ARGUMENT', 'call() needs the name of a command');
   return { words, command: undefined, wantsBuffers, shape: unchanged };
 }
 
-/** Returns the result for a reply. Throws if its type cannot hold the reply, although the command has run. */
+/**
+ * Converts a reply into the call's result. Throws if the result type cannot represent the reply, even though the
+ * command was executed.
+ */
 export function resultOf({ shape, wantsBuffers }: Call, reply: unknown): unknown {
   return shape(reply as never, wantsBuffers);
 }

@@ -1,6 +1,6 @@
 /**
- * Turns the arguments of a typed method into the words of its command, as its signature says. All functions throw
- * SKEIN_INVALID_ARGUMENT if the arguments do not fit.
+ * Converts the JavaScript arguments of a typed method into command arguments, according to the method's signature. The
+ * functions throw SKEIN_INVALID_ARGUMENT if the arguments do not match the signature.
  */
 import { isMap, isUint8Array } from 'node:util/types';
 import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from './signature.ts';
@@ -18,13 +18,16 @@ export interface Given {
 
 const NO_OPTIONS: Fields = Object.freeze({});
 
-/** Returns the words, with the command's name, and whether a list that the command needs has no element. */
+/** Returns the command name and arguments in `words`. `hasEmptyList` is true if a required list has no elements. */
 export function wordsOf(signature: Signature, { values, options }: Given): { words: unknown[]; hasEmptyList: boolean } {
   const words: unknown[] = [];
   let hasEmptyList = false;
   let next = 0;
   let countAt = -1;
-  /** An optional parameter that the call omits. The server would take the next parameter for it. */
+  /**
+   * The name of an omitted optional parameter. No later optional parameter may be given, because the server would read
+   * it in the omitted position.
+   */
   let omitted = '';
   for (const part of signature.parts) {
     if (part.kind === 'word') words.push(part.word);
@@ -50,14 +53,15 @@ export function wordsOf(signature: Signature, { values, options }: Given): { wor
   return { words, hasEmptyList };
 }
 
-/** Returns true if an option with this value is part of the command. */
+/** Returns true if an option with this value is sent to the server. */
 export function isSet(value: unknown): boolean {
   return value !== undefined && value !== false;
 }
 
 /** Assigns the arguments of a call to the parameters and the options. */
 export function splitArguments(signature: Signature, given: readonly unknown[]): Given {
-  // Other clients take the number of keys here. It would become a key, and the key an argument.
+  // Other clients take `numkeys` in this position. Reject it, because it would become a key, and the key would become a
+  // script argument.
   if (signature.command.isScript && isNumeral(given[1]))
     throw invalidCall(signature, 'takes an array of keys and one of arguments, and no number of keys');
   if (typeof given.at(-1) === 'function') throw invalidCall(signature, 'takes no callback');
@@ -67,11 +71,11 @@ export function splitArguments(signature: Signature, given: readonly unknown[]):
     const value = given[at];
     if (isOptional && isRecord(value)) break;
     const isRest = signature.hasRest && values.length === signature.parameters.length - 1;
-    // An array among JSON values is one value.
+    // For a JSON parameter, an array is a single JSON value rather than a list of values.
     const isSpread = isWord(value) || argument.encoding !== undefined || (isRest && at === given.length);
     if (argument.multiple !== true || !isSpread) values.push(given[at++]);
     else {
-      // The elements of a list are given one by one: hset(key, field, value).
+      // The list's elements are passed as separate arguments, as in hset(key, field, value).
       const end = isRest ? given.length : at + widthOf(argument);
       if (isRest && beginsWithCount(signature, given, at))
         throw invalidCall(signature, `takes an array for ${argument.name}, and no number of elements`);
@@ -90,8 +94,9 @@ function isNumeral(value: unknown): boolean {
 }
 
 /**
- * Returns true if the last list, which begins at `given[start]`, is written with the count that the method computes:
- * `zdiffstore('d', 2, 'a', 'b')` or `httl('h', 'FIELDS', 1, 'f')`. The count would become an element.
+ * Returns true if the trailing list, which starts at `given[start]`, includes the element count that the method adds
+ * itself, as in `zdiffstore('d', 2, 'a', 'b')` or `httl('h', 'FIELDS', 1, 'f')`. That count would be treated as an
+ * element.
  */
 function beginsWithCount({ parts, command }: Signature, given: readonly unknown[], start: number): boolean {
   if (parts.at(-2)?.kind !== 'count' || command.isScript) return false;
@@ -159,7 +164,10 @@ function elementsOf(argument: MethodArgument, list: unknown, signature: Signatur
   return nameAt === 0 ? Object.entries(list) : [list];
 }
 
-/** Returns the members in scores by name, `{ ada: 10 }`, or the only one in `{ value: 'ada', score: 10 }`. */
+/**
+ * Normalizes sorted set members to `{ value, score }` objects. Accepts a Map or object from member to score, such as `{
+ * ada: 10 }`, or a single `{ value: 'ada', score: 10 }`.
+ */
 function scoredMembers(scores: Fields | ReadonlyMap<unknown, unknown>, signature: Signature): unknown[] {
   if (isMap(scores)) return Array.from(scores, ([value, score]) => ({ value, score }));
   const fields = scores as Fields;
@@ -167,7 +175,8 @@ function scoredMembers(scores: Fields | ReadonlyMap<unknown, unknown>, signature
   if (Object.hasOwn(fields, 'score')) {
     if (Object.hasOwn(fields, 'value') && typeof fields['value'] !== 'number' && typeof fields['score'] === 'number')
       return [fields];
-    // An object such as { score: 100, member: '42' } describes one member, and its property names are not members.
+    // Reject an object such as { score: 100, member: '42' }. It was meant as one member, but its property names would
+    // become members.
     if (entries.length === 2 || entries.some(([, score]) => typeof score !== 'number'))
       throw invalidCall(
         signature,
@@ -177,7 +186,7 @@ function scoredMembers(scores: Fields | ReadonlyMap<unknown, unknown>, signature
   return entries.map(([value, score]) => ({ value, score }));
 }
 
-/** Adds a word, or the words of a block. */
+/** Appends one argument, or all arguments of a block. */
 function addElement(words: unknown[], argument: MethodArgument, value: unknown, signature: Signature): void {
   const inner = argument.arguments;
   if (argument.type === 'block' && isCount(inner![0], inner![1])) {
@@ -192,14 +201,15 @@ function addElement(words: unknown[], argument: MethodArgument, value: unknown, 
 }
 
 /**
- * Returns the parts of a block that is given as an array or an object. A wrong number of them would shift all that
- * follow. A score and its member cannot be an array: Redis has them in one order, and Object.entries in the other.
+ * Returns the fields of a block that is given as an array or an object. Throws if the number of fields is wrong, which
+ * would shift all following arguments. A score and member pair cannot be an array, because Redis and Object.entries
+ * order the pair differently.
  */
 function partsOf(block: MethodArgument, value: unknown, signature: Signature): unknown[] {
   const inner = block.arguments!;
   if (Array.isArray(value) && value.length === inner.length && nameInPair(block) !== 1) return value;
   const names = inner.map(propertyOf);
-  // A place that a search has found has its longitude and latitude one level down.
+  // Also accept a GEOSEARCH result, whose longitude and latitude are nested in `coordinates`.
   const parts = isRecord(value)
     ? names.map((name) => (name in value ? value : Object(value['coordinates']))[name])
     : [];
@@ -215,19 +225,23 @@ function wordOf({ type, encoding, name }: MethodArgument, value: unknown, signat
   if (type !== 'double') return value;
   if (typeof value === 'bigint' && !Number.isSafeInteger(Number(value)))
     throw invalidCall(signature, `would round ${value}, because ${name} is a floating-point number`);
-  // A request refuses a large number, which here is no integer that may have been rounded.
+  // Convert the double to a string here. Request.add rejects large numbers as possibly rounded integers, which does not
+  // apply to a double.
   return Number.isFinite(value) ? String(value) : value;
 }
 
 /**
- * Returns true for a Uint8Array and for all that is no object, except undefined. Null, arrays and options are not
- * words.
+ * Returns true if `value` is a single command argument: a Uint8Array, or any non-object except undefined. Returns false
+ * for null, arrays and option objects.
  */
 export function isWord(value: unknown): boolean {
   return typeof value === 'object' ? isUint8Array(value) : value !== undefined;
 }
 
-/** Returns true for `{ … }`, also of another realm, and not for a Date, a promise or a list. */
+/**
+ * Returns true for a plain object, including one from another realm. Returns false for a Date, a promise or an
+ * iterable.
+ */
 function isRecord(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]' && !(Symbol.iterator in (value as object));
 }

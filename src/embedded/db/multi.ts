@@ -1,4 +1,4 @@
-/** `db.multi()`: collects commands, and runs them at `exec`. */
+/** Implements `db.multi()`: queues commands, and runs them on `exec`. */
 import { atCaller, skeinError } from '../errors.ts';
 import { CallBatch } from './call-batch.ts';
 import { type Call, methodCall, wordsCall } from './method-call.ts';
@@ -14,15 +14,18 @@ export function checkWatchArguments(body: unknown, surplus: readonly unknown[]):
   refuseSurplus(surplus, 'watch', usage);
 }
 
-/** The class behind Multi. After `exec`, or after a call that has thrown, all methods throw SKEIN_INVALID_STATE. */
+/** Implements Multi. After `exec`, or after any call has thrown, all methods throw SKEIN_INVALID_STATE. */
 export class QueuedCommands {
   readonly #batch = new CallBatch();
   readonly #wantsBuffers: boolean;
   readonly #run: (batch: CallBatch) => unknown;
-  /** False after `exec`, and after a command could not be added: the rest must not run without it. */
+  /**
+   * False after `exec`, and after a command failed to be queued, because the remaining commands must not run without
+   * it.
+   */
   #isOpen = true;
 
-  /** `run` returns the result of `exec`. */
+  /** `run` executes the batch, and its return value is returned by `exec`. */
   constructor(wantsBuffers: boolean, run: (batch: CallBatch) => unknown) {
     addMethods(
       QueuedCommands,

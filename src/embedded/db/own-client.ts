@@ -1,10 +1,10 @@
-/** The clients through which a program uses its own server. */
+/** Configures the internal clients through which an application accesses its own server. */
 import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 
 /**
- * Gives a session all rights, whatever the passwords and ACL rules are: the program owns the server. CLIENT LIST shows
- * `name`.
+ * Grants a session all permissions regardless of passwords and ACL rules, because the application owns the server. Also
+ * selects RESP3 and exempts the client from eviction. `name` is the client name in CLIENT LIST.
  */
 export function makeOwnClient(session: Session, name = ''): void {
   const { users, clients } = session.server;

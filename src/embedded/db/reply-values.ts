@@ -1,6 +1,6 @@
 /**
- * Turns RESP3 replies into JavaScript values. Every call of the library ends here, so it does not build the trees of
- * src/resp/reply-decoder.ts first.
+ * Decodes RESP3 replies into JavaScript values. Every library call passes through here, so it decodes directly, without
+ * building the intermediate trees of src/resp/reply-decoder.ts.
  *
  *   bulk string ► string (UTF-8) or Buffer      integer ► number, or BigInt if a number would be inexact      double ► number
  *   status      ► string                        array, set, push ► array                                      map    ► object
@@ -22,35 +22,40 @@ const LETTER_O = 79;
 const LETTER_T = 116;
 /** Integers with up to this many characters are exact as numbers. */
 const EXACT_DIGITS = 15;
-/** The `txt:` at the start of a verbatim string. */
+/** The length of the format prefix (`txt:`) of a verbatim string. */
 const FORMAT_BYTES = 4;
 const KEPT_NAMES = 256;
 const KEPT_NAME_BYTES = 32;
 
 /**
- * What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too.
+ * The internal Buffer method that `toString` calls after validating its arguments. `toString` takes about 1.5 times as
+ * long. Bun and Deno also provide this method.
  */
 interface Utf8Slices {
   utf8Slice(start: number, end: number): string;
 }
 
-/** Recent keys of maps, by a hash of their bytes. The hashes of a program mostly have the same fields. */
+/**
+ * A cache of recently decoded map keys, indexed by a hash of their bytes. An application's hashes mostly use the same
+ * field names.
+ */
 const names = new Array<string>(KEPT_NAMES).fill('');
 
 /**
- * The keys and values, in turn, of the maps that an object cannot show as they were sent: it puts keys such as '10'
- * first, and its keys are text.
+ * The original keys and values, alternating, of maps that an object cannot represent faithfully. An object orders
+ * integer-like keys such as '10' first, and cannot have binary keys.
  */
 const exactMaps = new WeakMap<object, unknown[]>();
 
 /**
- * The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread.
+ * The read offset of the next element. One variable per thread is enough, because no application code runs while a
+ * reply is decoded.
  */
 let pos = 0;
 
 /**
- * Returns the whole reply at `start` as a value, or throws it if it is an error. Errors inside of it, as EXEC has them,
- * are elements.
+ * Decodes the complete reply at `start`, and throws it if it is an error reply. Nested errors, as in the reply of EXEC,
+ * are returned as Error elements.
  */
 export function replyValue(buf: Buffer, start: number, wantsBuffers: boolean): unknown {
   pos = start;
@@ -128,7 +133,7 @@ function readRare(buf: Buffer, type: string, wantsBuffers: boolean): unknown {
   }
 }
 
-/** Reads the count of a header. It is -1 for the null of RESP2. */
+/** Reads the length or element count of a RESP header. Returns -1 for a RESP2 null. */
 function readCount(buf: Buffer): number {
   let at = pos;
   let count = 0;
@@ -155,7 +160,7 @@ export function textOf(buf: Buffer, start: number, end: number): string {
   return (buf as Buffer & Utf8Slices).utf8Slice(start, end);
 }
 
-/** Returns the number for a double as Redis writes it. */
+/** Parses a double in Redis's format, including `inf` and `-inf`. */
 export function doubleOf(text: string): number {
   return Number(text.replace('inf', 'Infinity'));
 }
@@ -176,7 +181,10 @@ function readInteger(buf: Buffer): number | bigint {
   return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
 }
 
-/** A script can call any text a big number. Such a text stays a string. */
+/**
+ * Reads a RESP3 big number. A script can return any string as a big number, so a non-numeric value is returned as a
+ * string.
+ */
 function readBigNumber(buf: Buffer): bigint | string {
   const text = readLine(buf);
   return /^-?\d+$/.test(text) ? BigInt(text) : text;
@@ -203,7 +211,7 @@ function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
     const key = isText ? name : readValue(buf, wantsBuffers);
     const value = readValue(buf, wantsBuffers);
     exact?.push(key, value);
-    // An assignment to this name would replace the prototype.
+    // Assigning to `__proto__` would replace the object's prototype.
     if (name === '__proto__')
       Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
     else object[name] = value;
@@ -219,8 +227,8 @@ export function entriesOf(map: Record<string, unknown>, wantsBuffers: boolean): 
 }
 
 /**
- * Reads the key of a map. A property with a new string as its name is much slower to set than one with a string that
- * has been a name before.
+ * Reads a map key, using the `names` cache. Setting a property is much slower with a newly created string than with a
+ * string that V8 has already internalized as a property name.
  */
 function readName(buf: Buffer): string {
   if (buf[pos] !== DOLLAR) return String(readValue(buf, false));
@@ -232,12 +240,12 @@ function readName(buf: Buffer): string {
   const slot = (buf[start] * 31 + buf[end - 1] * 7 + length) % KEPT_NAMES;
   if (spells(names[slot], buf, start, end)) return names[slot];
   const name = textOf(buf, start, end);
-  // A name with fewer characters than bytes could be taken for other bytes.
+  // Cache only names with one byte per character. `matchesBytes` could match any other name with the wrong bytes.
   if (name.length === length && length <= KEPT_NAME_BYTES) names[slot] = name;
   return name;
 }
 
-/** Returns true if each byte is the code of the text's character. */
+/** Returns true if the bytes buf[start, end) equal the character codes of `text`. */
 function spells(text: string, buf: Buffer, start: number, end: number): boolean {
   if (text.length !== end - start) return false;
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) !== buf[start + i]) return false;

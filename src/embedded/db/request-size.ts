@@ -1,12 +1,12 @@
 /**
- * The limits that the parser applies to clients. It would close the connection, and with it fail the calls of others
- * that share it.
+ * Checks a request against the parser's size limits before it is sent. The parser would close the connection, which
+ * would also fail the other calls that share it.
  */
 import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { skeinError } from '../errors.ts';
 import type { Request } from './request.ts';
 
-/** No limit is below this, so smaller requests need no check. */
+/** No size limit can be lower than this, so smaller requests need no check. */
 export const SMALL_BYTES = 64 * 1024;
 
 export const SIZE_SETTINGS = ['client-query-buffer-limit', 'proto-max-bulk-len'] as const;

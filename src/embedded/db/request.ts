@@ -1,6 +1,6 @@
 /**
- * Encodes JavaScript values as commands: RESP frames, and for the last one the ranges of its arguments, so that nobody
- * has to parse it.
+ * Encodes JavaScript values as RESP commands. It also records the argument offsets of the last command, so that the
+ * command can be dispatched without parsing.
  */
 
 import { isUint8Array } from 'node:util/types';
@@ -12,15 +12,15 @@ import { writeInteger } from '../../resp/numbers.ts';
 import { skeinError } from '../errors.ts';
 
 const FIRST_BYTES = 4096;
-/** A request whose buffer has grown beyond this is not used again. */
+/** A request whose buffer has grown beyond this size is not reused. */
 const KEPT_BYTES = 256 * 1024;
-/** Args has offsets of 32 bits. */
+/** The maximum request size, because Args stores 32-bit offsets. */
 const MAX_BYTES = 2 ** 31 - 1;
-/** The space for a header, and for the line end after the payload. */
+/** The space to reserve for a RESP header and the CRLF after the payload. */
 const HEADER_BYTES = 16;
-/** Strings up to here are copied by a loop, which is faster than a call. */
+/** Strings up to this length are copied in a loop, which is faster than a native call. */
 const LOOP_CHARACTERS = 24;
-/** Strings up to here are written before their size is known. */
+/** Strings up to this length are written without first measuring their UTF-8 size. */
 const UNMEASURED_CHARACTERS = 1024;
 const MAX_BYTES_PER_CHARACTER = 3;
 
@@ -30,7 +30,7 @@ const ZERO = 48;
 const DOLLAR = 36;
 const STAR = 42;
 
-/** What `write` calls after it has checked its arguments. Bun and Deno have it, too. */
+/** The internal Buffer method that `write` calls after validating its arguments. Bun and Deno also provide it. */
 interface Utf8Writes {
   utf8Write(text: string, start: number, maxBytes: number): number;
 }
@@ -41,20 +41,29 @@ export class Request {
   end = 0;
   /** The number of commands, and so of replies. */
   frames = 0;
-  /** The max number of words in a command, and the max size of a word. Short words may be left out of that. */
+  /**
+   * The largest argument count of any command, and the size of the longest argument. `longestWordBytes` may ignore
+   * short arguments.
+   */
   mostWords = 0;
   longestWordBytes = 0;
   /** The arguments of the last command. */
   readonly args: Args;
-  /** The only command. It is null for a transaction and for an unknown command. */
+  /** The command of a single-command request. Null for a transaction or an unknown command. */
   command: Command | null = null;
-  /** True if it may change data: a write, a script that is not read-only, or a transaction with one of them. */
+  /**
+   * True if the request may modify data: a write, a script that is not read-only, or a transaction that contains
+   * either.
+   */
   writes = false;
-  /** The database in which it runs. */
+  /** The database in which the request runs. */
   db = 0;
   /** True if the strings of the reply are wanted as Buffers. */
   wantsBuffers = false;
-  /** The name and the number of words with which `buf` begins, and the position after the name. */
+  /**
+   * The name and argument count of the command at the start of `buf`, and the offset after the name. `begin` uses them
+   * to reuse the encoded prefix.
+   */
   private firstName = '';
   private firstCount = 0;
   private firstEnd = 0;
@@ -64,12 +73,15 @@ export class Request {
     this.args = args ?? Object.assign(new Args(), { buf });
   }
 
-  /** False if it holds on to much memory. */
+  /** False if the buffer has grown too large to keep for reuse. */
   get isReusable(): boolean {
     return this.buf.length <= KEPT_BYTES;
   }
 
-  /** Forgets all commands, and begins one of `count` words, the name included. The other words follow by `add`. */
+  /**
+   * Resets the request, and starts a command with `count` arguments, including the name. Append the other arguments
+   * with `add`.
+   */
   begin(name: string, count: number): void {
     if (name === this.firstName && count === this.firstCount && this.frames === 1) {
       this.end = this.firstEnd;
@@ -85,7 +97,7 @@ export class Request {
     this.firstEnd = this.end;
   }
 
-  /** Forgets all commands. */
+  /** Removes all commands from the request. */
   clear(): void {
     this.end = this.frames = this.firstCount = this.mostWords = this.longestWordBytes = 0;
   }
@@ -97,8 +109,8 @@ export class Request {
   }
 
   /**
-   * Appends a word: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for
-   * anything else, and SKEIN_OUT_OF_RANGE for a number that looks like an integer but may have been rounded.
+   * Appends an argument: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for
+   * any other type, and SKEIN_OUT_OF_RANGE for an unsafe integer, which may have been rounded.
    */
   add(word: unknown): void {
     if (typeof word === 'number' && (word | 0) === word) this.addInteger(word);
@@ -106,7 +118,7 @@ export class Request {
     else if (word.length > LOOP_CHARACTERS || !this.addAscii(word)) this.addText(word);
   }
 
-  /** Returns a copy of its bytes. */
+  /** Returns a copy of the encoded request. */
   copyBytes(): Buffer {
     return copyOf(this.buf, 0, this.end);
   }
@@ -129,7 +141,7 @@ export class Request {
     this.end = this.header(STAR, count);
   }
 
-  /** Returns false, with nothing added, if the text has other characters than ASCII. */
+  /** Appends a short ASCII string. Returns false, without appending, if the string contains a non-ASCII character. */
   private addAscii(text: string): boolean {
     const { length } = text;
     this.reserve(LOOP_CHARACTERS + HEADER_BYTES);
@@ -162,7 +174,8 @@ export class Request {
     let start = this.header(DOLLAR, expected);
     const buf = this.buf as Buffer & Utf8Writes;
     const bytes = buf.utf8Write(text, start, buf.length - start);
-    // The text is not ASCII, and its header may need another digit.
+    // The string is not ASCII, so its length header was wrong and may need another digit. Rewrite the header and the
+    // string.
     if (bytes !== expected) buf.write(text, (start = this.header(DOLLAR, bytes)));
     this.longestWordBytes = Math.max(this.longestWordBytes, bytes);
     this.endWord(start, start + bytes);
@@ -231,8 +244,8 @@ function numberText(number: number | bigint): string {
 let spare: Request | null = null;
 
 /**
- * Returns a request that nobody else uses: a getter of an argument may call the database while another command is
- * encoded.
+ * Returns a request for the caller's exclusive use. A single shared request would not be safe, because a getter on an
+ * argument may call the database while another command is being encoded.
  */
 export function takeRequest(): Request {
   const request = spare ?? new Request();
@@ -240,13 +253,14 @@ export function takeRequest(): Request {
   return request;
 }
 
-/** Keeps a request for the next `takeRequest`. It does no harm to leave this out after an error. */
+/** Keeps a request for reuse by the next `takeRequest`. It is safe to skip this call after an error. */
 export function releaseRequest(request: Request): void {
   if (request.isReusable) spare = request;
 }
 
 /**
- * Names the type of something that is no word, with the remedy for the two that are tried most: vectors and documents.
+ * Describes the type of an invalid argument for an error message. Adds advice for the two most common cases: typed
+ * arrays (vectors) and objects (documents).
  */
 function described(value: unknown): string {
   if (value === null) return 'null';

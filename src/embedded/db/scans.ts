@@ -2,7 +2,7 @@
 import { refuseSurplus, usageError } from './usage/argument-errors.ts';
 import { scannedScores, tuples } from './values/shapes.ts';
 
-/** One iteration: the words of each step, and the elements of its reply. */
+/** The state of one SCAN iteration. It builds the command for each step, and extracts the elements from each reply. */
 export class Scan {
   isDone = false;
   private cursor: unknown = '0';
@@ -11,7 +11,10 @@ export class Scan {
   private readonly head: readonly unknown[];
   private readonly tail: unknown[] = [];
 
-  /** `head` has the words before the cursor, and `given` the remaining arguments of the method. */
+  /**
+   * `head` contains the command arguments before the cursor. The second parameter contains the remaining arguments of
+   * the iterator method.
+   */
   constructor(head: readonly [name: string, key?: unknown], [options = {}, ...surplus]: readonly unknown[]) {
     this.head = head;
     const method = `${head[0].toLowerCase()}Iterator`;
@@ -29,8 +32,8 @@ export class Scan {
   }
 
   /**
-   * Takes the reply to `words`. Returns its keys or members, its pairs of field and value, or its scored members.
-   * If the runner's `epoch` has changed, the iteration begins again.
+   * Consumes the reply to `words`, and advances the cursor. Returns the page's keys, members, field-value pairs or
+   * scored members. If the runner's `epoch` has changed, the iteration restarts.
    */
   take(reply: unknown, epoch?: number): unknown[] {
     if (epoch !== this.epoch) {
@@ -46,7 +49,10 @@ export class Scan {
   }
 }
 
-/** What all forms of a database have in common. `I` is the kind of iterator. */
+/**
+ * The base class of the synchronous and promise-based databases, which provides the scan iterators. `I` is the iterator
+ * type.
+ */
 export abstract class Scans<I> {
   protected abstract iterate(scan: Scan): I;
   protected abstract describe(): string;

@@ -1,17 +1,17 @@
 /**
- * Derives the parameters of a method from the description of a command's arguments. Both the methods (method-words.ts)
- * and their types (build/generate/command-types.ts) follow the result.
+ * Derives a method's parameters from the argument metadata of its command. Both the method implementations
+ * (argument-encoding.ts) and their types (build/generate/command-types.ts) are based on the result.
  *
  *   ZADD key [NX|XX] [CH] score member [score member …]   ►   zadd(key, data, { nx, xx, ch })
  *
- * Arguments without a word of their own are parameters, in their order. The others are options, named by their word in
- * lower case. Numbers of elements, such as `numkeys`, are computed.
+ * Arguments without a keyword become positional parameters, in order. Arguments with a keyword become options, named by
+ * the keyword in lower case. Element counts, such as `numkeys`, are computed automatically.
  */
 import type { Command } from '../../engine/api/command.ts';
 import { argumentsOf, type MethodArgument } from './values/method-arguments.ts';
 import { type MethodResult, resultsOf } from './values/method-results.ts';
 
-/** A piece of a command. */
+/** One element of a command's syntax: a fixed keyword, a computed count, a parameter or an option. */
 export type Part =
   | { kind: 'word'; word: string }
   /** The number of elements of the parameter that follows. */
@@ -36,9 +36,9 @@ export interface Signature {
   readonly command: Command;
   /** The name of the method: `get`, `xgroupCreate`, `jsonSet`. */
   readonly name: string;
-  /** The arguments from which the rest is derived. */
+  /** The argument metadata from which `parts`, `parameters` and `options` are derived. */
   readonly arguments: readonly MethodArgument[];
-  /** In the order of the command, which begins with its name. */
+  /** The syntax elements in command order, starting with the command name. */
   readonly parts: readonly Part[];
   readonly parameters: readonly Parameter[];
   readonly options: ReadonlyMap<string, Option>;
@@ -47,7 +47,7 @@ export interface Signature {
   readonly results: readonly MethodResult[];
 }
 
-/** Returns a new signature. */
+/** Builds the method signature for a command. The result is not cached. */
 export function signatureOf(command: Command): Signature {
   const names = command.fullName.split('|');
   const parts: Part[] = names.map((name) => ({ kind: 'word', word: name.toUpperCase() }));
@@ -77,7 +77,7 @@ function addParts(parts: Part[], all: readonly MethodArgument[], isInOptional: b
   }
 }
 
-/** Returns true if an optional argument is known by a word, not by its position. */
+/** Returns true if an optional argument is identified by a keyword rather than by its position. */
 function isOption(argument: MethodArgument): boolean {
   if (argument.token !== undefined) return true;
   if (argument.multiple === true) return false;
@@ -94,7 +94,7 @@ function addOptions(parts: Part[], argument: MethodArgument): void {
     const name = token !== undefined && /^[A-Z]/i.test(token) ? token.toLowerCase() : argument.name;
     parts.push({ kind: 'option', name: argument.property ?? camelCase(name), argument });
   } else if (argument.type === 'block' && isTuple(inner)) {
-    // The word of the first element stands for the block: BYRADIUS radius unit.
+    // The keyword of the first element names the whole block, as in BYRADIUS radius unit.
     const [{ token: word, ...first }, ...others] = inner;
     addOptions(parts, {
       ...argument,
@@ -108,19 +108,22 @@ function isTuple(inner: readonly MethodArgument[]): boolean {
   return inner[0].token !== undefined && inner.length > 1 && inner.every((one) => one.optional !== true);
 }
 
-/** Returns true if each choice is a single word: LEFT or RIGHT, an id or `*`. */
+/** Returns true if each alternative of a `oneof` is a single argument, such as LEFT or RIGHT, or an id or `*`. */
 export function isOneWord({ arguments: choices }: MethodArgument): boolean {
   return choices!.every((one) => one.type === 'pure-token' || (one.token === undefined && one.arguments === undefined));
 }
 
-/** Returns true if the argument is the number of elements in the `next` one, or as `nargs` that of its words. */
+/**
+ * Returns true if the argument is the element count of the `next` argument. An argument named `nargs` counts command
+ * arguments instead of elements.
+ */
 export function isCount({ name, type }: MethodArgument, next: MethodArgument | undefined): boolean {
   return type === 'integer' && /^(num|count$|nargs$)/.test(name) && next?.multiple === true;
 }
 
 /**
- * Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they
- * are.
+ * Returns true for a block with a variable number of arguments, such as a field of FT.CREATE. A method passes such a
+ * block's arguments through unchanged.
  */
 export function isOpenBlock({ type, arguments: inner }: MethodArgument): boolean {
   if (type !== 'block' || isCount(inner![0], inner![1])) return false;
@@ -128,7 +131,8 @@ export function isOpenBlock({ type, arguments: inner }: MethodArgument): boolean
 }
 
 /**
- * Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be.
+ * For a repeated pair that can be given as an object, returns the index (0 or 1) of the element that serves as the
+ * property name. Returns -1 for any other argument.
  */
 export function nameInPair(argument: MethodArgument): number {
   const { type, arguments: inner } = argument;
@@ -136,7 +140,7 @@ export function nameInPair(argument: MethodArgument): number {
   return inner!.findIndex((one) => one.type === 'key' || one.type === 'string');
 }
 
-/** Returns the name of an argument in an object that stands for its block. */
+/** Returns the property name of an argument in the object that represents its block. */
 export function propertyOf({ property, name }: MethodArgument): string {
   return property ?? camelCase(name);
 }

@@ -3,19 +3,21 @@ import { skeinError } from '../errors.ts';
 import type { LeasedConnection, PushReceiver } from './command-runner.ts';
 import type { Message } from './db-api.ts';
 
-/** The default limit of Redis for the output of a subscriber. */
+/** The same value as Redis's default hard output buffer limit for pub/sub clients. */
 const MAX_UNREAD_BYTES = 32 * 2 ** 20;
-/** What the objects of a message take besides its bytes. */
+/** The estimated memory overhead of a message's JavaScript objects, in addition to its payload. */
 const MESSAGE_BYTES = 128;
 
 /**
- * Keeps messages until they are read. Leaving the loop closes the subscription, and more than 32 MiB of unread messages
- * end it with SKEIN_OUT_OF_RANGE.
+ * Implements Subscription by buffering messages until they are read. Leaving the loop closes the subscription. If more
+ * than 32 MiB of messages are unread, the subscription fails with SKEIN_OUT_OF_RANGE.
  */
 export class Messages implements PushReceiver {
   readonly #connection: LeasedConnection;
   readonly #signal: AbortSignal | undefined;
-  /** The newest messages in their order, and the older ones in reverse. */
+  /**
+   * A two-stack queue: `#arrived` contains the newest messages in order, and `#older` the earlier messages in reverse.
+   */
   #arrived: { message: Message<unknown>; bytes: number }[] = [];
   #older: { message: Message<unknown>; bytes: number }[] = [];
   #unreadBytes = 0;

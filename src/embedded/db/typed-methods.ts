@@ -1,7 +1,4 @@
-/**
- * The base of all objects that have a method for each command: the synchronous form, the form with promises, and
- * transactions.
- */
+/** Installs one method per command on the classes that implement `Db`, `AsyncDb` and `Multi`. */
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
@@ -11,12 +8,15 @@ import { explainForeignMethods } from './usage/foreign-methods.ts';
 
 let signatures: readonly Signature[] | null = null;
 
-/** Returns the signatures of all methods. They are made at first use, so a server without `db` starts no slower. */
+/**
+ * Returns the signatures of all methods. They are built on first use, so they do not slow down the startup of a server
+ * whose `db` is unused.
+ */
 export function allSignatures(): readonly Signature[] {
   return (signatures ??= COMMANDS.byId.filter(hasMethod).map(signatureOf));
 }
 
-/** Gives a class a method for each command, unless it has them. */
+/** Adds a method for each command to a class's prototype. Does nothing if the methods were already added. */
 export function addMethods<T extends object>(
   { prototype }: { prototype: T },
   methodOf: (signature: Signature) => (this: T, ...given: never[]) => unknown,
@@ -33,7 +33,10 @@ export function addMethods<T extends object>(
   explainForeignMethods(prototype, allSignatures());
 }
 
-/** Throws if `call` must not run the command, because all callers share the connection. */
+/**
+ * Throws SKEIN_INVALID_ARGUMENT if the command uses connection state. `call` must not run such a command, because all
+ * callers share one connection.
+ */
 export function checkCallable(command: Command | null): void {
   if (command === null || command.isContainer || !needsConnection(command)) return;
   const name = command.fullName.replace('|', ' ').toUpperCase();

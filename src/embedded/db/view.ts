@@ -1,4 +1,6 @@
-/** What distinguishes the objects of one `Db`: `db`, `db.buffers`, `db.withDatabase(1)`. */
+/**
+ * A View is the state that distinguishes the variants of one `Db`, such as `db`, `db.buffers` and `db.withDatabase(1)`.
+ */
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
@@ -14,7 +16,7 @@ import { refuseSurplus } from './usage/argument-errors.ts';
 
 /** The state that all views of one runner share. */
 interface Scope {
-  /** True while the function of `watch()` runs. */
+  /** True while the callback of `watch()` is running. */
   isWatching: boolean;
   /** The open transaction. All synchronous calls run in it. */
   transaction: ActiveTransaction | null;
@@ -29,8 +31,8 @@ export interface View {
 }
 
 /**
- * Returns a copy for database `db`. Throws SKEIN_INVALID_ARGUMENT unless that is an integer from 0 on and `surplus`,
- * the further arguments of `withDatabase`, is empty. The upper limit is not checked.
+ * Returns a copy of the view for database `db`. Throws SKEIN_INVALID_ARGUMENT if `db` is not a non-negative integer, or
+ * if `withDatabase` received extra arguments (`surplus`). The upper limit is not checked.
  */
 export function selected(view: View, db: number, surplus: readonly unknown[]): View {
   refuseSurplus(surplus, 'withDatabase', 'const other = db.withDatabase(1)');
@@ -43,7 +45,10 @@ export function describe(name: string, { db, wantsBuffers }: View): string {
   return `${name} { database: ${db}${wantsBuffers ? ', buffers: true' : ''} }`;
 }
 
-/** Returns what runs the synchronous requests of a view. Throws SKEIN_SERVER_CLOSED after `close()` was called. */
+/**
+ * Returns the runner for a view's synchronous requests: the open transaction if there is one, and otherwise the view's
+ * runner. Outside a transaction, throws SKEIN_SERVER_CLOSED after `close()`.
+ */
 export function syncRunner({ runner, scope }: View): Pick<CommandRunner, 'run'> {
   if (scope.transaction !== null) return scope.transaction;
   scope.asyncCalls.checkOpen();
@@ -58,8 +63,8 @@ export function addressed(request: Request, view: View, wantsBuffers: boolean): 
 }
 
 /**
- * Encodes a call that has words. An unknown command is looked up, and refused if it concerns the connection. See
- * `releaseRequest`.
+ * Encodes a call whose `words` is not null. If `call.command` is undefined, the command is looked up, and rejected if
+ * it uses connection state. Pass the request to `releaseRequest` after use.
  */
 export function requestOf(view: View, call: Omit<Call, 'shape'>): Request {
   const request = takeRequest();
@@ -71,7 +76,10 @@ export function requestOf(view: View, call: Omit<Call, 'shape'>): Request {
   return addressed(request, view, call.wantsBuffers);
 }
 
-/** Encodes WATCH or another command that only the database itself may send. `names` is one word or a list. */
+/**
+ * Encodes a command that only `Db` itself may send, such as WATCH. `names` is a single argument or an iterable of
+ * arguments.
+ */
 export function ownRequest(view: View, name: string, names: unknown = []): Request {
   const isList = !isWord(names) && Symbol.iterator in Object(names);
   const words = isList ? [name, ...(names as Iterable<unknown>)] : [name, names];
@@ -82,7 +90,8 @@ export function ownRequest(view: View, name: string, names: unknown = []): Reque
 export function runNow(view: View, request: Request): unknown {
   const { command } = request;
   const runner = syncRunner(view);
-  // In a transaction no command waits, and the server refuses those that another thread would answer.
+  // Skip the check inside a transaction. No command blocks there, and the server rejects commands that another thread
+  // would answer.
   const mayWait = command !== null && runner === view.runner;
   if (mayWait && (mayBlock(request) || isAnsweredLater(command)))
     throw mustWait(`${command.fullName.replace('|', ' ').toUpperCase()} may have to wait for its reply`);

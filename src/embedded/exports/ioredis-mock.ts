@@ -1,4 +1,4 @@
-/** `skein-server/ioredis-mock`: the exports of ioredis, with clients that need no server of their own. */
+/** The entry point `skein-server/ioredis-mock`: the exports of ioredis, with clients that use embedded servers. */
 import commandModule from 'ioredis/built/Command.js';
 import pipelineModule from 'ioredis/built/Pipeline.js';
 import scanStreamModule from 'ioredis/built/ScanStream.js';
@@ -13,7 +13,7 @@ export const ScanStream = defaultOf(scanStreamModule);
 export const { ReplyError } = errors;
 export { ClusterMock as Cluster, RedisMock as Redis, RedisMock as default };
 
-// `require('ioredis')` is the class, with the exports as its properties. Those that it inherits would lead to real
-// clients.
+// `require('ioredis')` returns the class, with the named exports as its properties. Override them, because the
+// inherited properties would create real network clients.
 const named = { default: RedisMock, Redis: RedisMock, Cluster: ClusterMock, Command, Pipeline, ScanStream, ReplyError };
 Object.defineProperties(RedisMock, Object.getOwnPropertyDescriptors(named));

@@ -1,2 +1,2 @@
-/** `skein-server/keyv` */
+/** The entry point `skein-server/keyv`. */
 export { KeyvSkein, KeyvSkein as default } from '../adapters/keyv-store.ts';

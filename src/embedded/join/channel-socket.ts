@@ -17,7 +17,7 @@ export function relayChannel(channels: Channels, channel: Channel, socket: net.S
     isSending = !channels.send(channel, bytes, 0, bytes.length);
     if (isSending) socket.pause();
   });
-  // The other end of the channel decides what the end of a connection means.
+  // Ignore socket errors. 'close' follows and closes the channel, and the channel's other end handles the disconnect.
   socket.on('error', () => {});
   socket.on('close', () => {
     if (!isSending) channels.close(channel);

@@ -1,4 +1,4 @@
-/** How the owner applies the settings of a process that joins. */
+/** Runs the CONFIG SET with which the owner applies a joining process's settings. */
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { ConnectionStream } from '../adapters/connection-stream.ts';
 import { linkInThread } from '../adapters/pipe-links.ts';
@@ -7,8 +7,8 @@ import { Request } from '../db/request.ts';
 import type { ConfigSet } from './shared-settings.ts';
 
 /**
- * Returns the ConfigSet of a server in this thread. Each call has its own connection, so it is independent of the
- * calls and transactions of the owner's program.
+ * Returns the ConfigSet function for a server on this thread. Each call opens its own connection, so it is independent
+ * of the calls and transactions of the owner's application.
  */
 export function configSetOf(worker: WorkerThread): ConfigSet {
   return async (namesAndValues) => {
@@ -24,7 +24,8 @@ export function configSetOf(worker: WorkerThread): ConfigSet {
       return null;
     }
     if (!reply.startsWith('-ERR')) throw new Error(`CONFIG SET has not run: ${reply}`);
-    // Other errors, such as that for a renamed command, quote the values.
+    // Pass on only the reason of a "CONFIG SET failed" error. Other errors, such as the error for a renamed command,
+    // quote the values, which may be secrets.
     return /^-ERR CONFIG SET failed .*? - (.*)/.exec(reply)?.[1] ?? 'CONFIG SET is not available';
   };
 }

@@ -1,15 +1,17 @@
 /**
- * Brings one request at a time to the current owner of the directory, and gets its replies.
+ * Sends one request at a time to the current owner of the directory, and ensures that a write executes exactly once
+ * even if the owner changes.
  *
- *   send it under CLIENT ONCE n ──► the owner is gone ──► ask the next one: an empty transaction with the same n
- *                                                           │ it runs: the request has not, and is sent anew
- *                                                           └ refused: the request has run, and its reply is fetched
+ *   send under CLIENT ONCE n ──► the owner exits ──► probe the next owner: an empty transaction with the same n
+ *                                                      │ succeeds: the request was not executed, and is resent
+ *                                                      └ SEQCONFLICT: it was executed, and its stored reply is fetched
  *
- * Sending the request again at once would be wrong in two cases: its WATCH is gone, and a refusal such as NOSCRIPT says
- * nothing of the first attempt. The methods are generators that yield while they wait for the wire, so that the same
- * code serves synchronous calls and promises.
+ * Resending without the probe would be wrong in two cases: the request's WATCH has been lost, and a rejection such as
+ * NOSCRIPT does not reveal whether the first attempt was executed. The methods are generators that yield while waiting
+ * for the connection, so that the same code serves synchronous calls and promises.
  *
- * Invariant 1: number 1 of a session only begins it. So a request whose record is gone is refused, and not run again.
+ * Invariant 1: sequence number 1 is used only to create a session. A request whose session record has been lost is
+ * therefore rejected rather than executed again.
  */
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
 import { randomHex } from '../../env/random.ts';
@@ -23,13 +25,13 @@ import { Wire, type WireListener } from './wire.ts';
 
 export type Steps<Result> = Generator<void, Result, void>;
 
-/** A session of CLIENT ONCE, and the last number that it has used. One connection at a time has it. */
+/** A CLIENT ONCE session and its last used sequence number. Only one connection uses a session at a time. */
 export interface OnceSession {
   readonly name: string;
   number: number;
 }
 
-/** Returns a session with a name that no other process has. */
+/** Creates a session with a random name, which is unique across processes. */
 export function newOnceSession(): OnceSession {
   return { name: JOINED_SESSION + randomHex(8), number: 1 };
 }
@@ -38,14 +40,17 @@ export interface DeliveryListener extends WireListener {
   onGreeting(ownerId: string): void;
 }
 
-/** A request that ends every server it reaches must not go on to the end of all processes. */
+/** Limits the retries, so that a request that crashes every owner does not bring down all processes in turn. */
 const MAX_SENDINGS = 6;
 const MAX_PREPARATIONS = 30;
-/** The link thread takes any first bytes of a channel as the wish for a connection. */
+/**
+ * Asks the link thread to connect a new channel to the owner. The content is irrelevant: the first bytes on a channel
+ * trigger the connection, and are not forwarded.
+ */
 const KNOCK = Buffer.from('\n');
 const NIL = Buffer.from('_\r\n');
 
-/** Returns true if the reply is no error, or an error with one of these codes. */
+/** Returns true if the reply is a success, or an error with one of these codes. */
 function isSuccessOr(reply: Buffer, ...codes: string[]): boolean {
   return !isFailure(reply) || codes.includes(errorCode(reply));
 }
@@ -55,12 +60,15 @@ function errorCode(reply: Buffer): string {
   return errorText(reply).split(' ', 1)[0];
 }
 
-/** The state of one connection across take-overs. After a delivery that was given up, `disconnect` must be called. */
+/**
+ * Sends the requests of one logical connection, and keeps its state across takeovers. After abandoning a `deliver`
+ * generator, the caller must call `disconnect`.
+ */
 export class Deliveries {
-  /** True while a change has been sent, and nobody knows whether it has run. */
+  /** True while a request with side effects has been sent and its outcome is unknown. */
   mayHaveRun = false;
   wire: Wire | null = null;
-  /** Who has greeted last. */
+  /** The id of the owner that sent the most recent greeting. */
   private ownerId = '';
   private readonly link: ServerLink;
   private readonly listener: DeliveryListener;
@@ -80,13 +88,16 @@ export class Deliveries {
     this.mayHaveRun = false;
   }
 
-  /** Returns the replies to a request. A transaction whose WATCH was lost with its owner gets only a null. */
+  /**
+   * Sends a request and returns its replies. A transaction whose WATCH was lost in a takeover gets a single null reply.
+   */
   *deliver(request: Outgoing): Steps<Buffer[]> {
     const { watching } = request;
     try {
-      // UNWATCH needs no owner, so it cannot hide the error of a call before it.
+      // Answer UNWATCH locally if the connection is closed. It then cannot fail and mask the error of an earlier call.
       if (watching === 'ends' && this.wire?.isClosed !== false) return [NIL];
-      // Beginning a session would end a watch, so this is the last chance to renew one that has lapsed.
+      // Before the first WATCH, force the session to be renewed in case it has expired. Renewing it later would run
+      // EXEC, which clears the watched keys.
       if (watching === 'adds' && this.watch === 'none') this.hasSession = false;
       const replies = yield* this.sendUntilAnswered(request);
       if (watching === 'adds' && this.watch === 'none' && !isFailure(replies[0])) this.watch = 'held';
@@ -96,7 +107,10 @@ export class Deliveries {
     }
   }
 
-  /** Connects again after the wire has closed. Throws if that was no take-over, but CLIENT KILL or a limit. */
+  /**
+   * Reconnects after the connection has closed. Throws if the cause was not a takeover, but CLIENT KILL or a client
+   * limit.
+   */
   *reconnect(db: number): Steps<void> {
     const { ownerId } = this;
     const { wasDismissed } = this.wire!;
@@ -117,7 +131,7 @@ export class Deliveries {
     throw skeinError('SKEIN_CONNECTION_CLOSED', `The call has not run: ${MAX_SENDINGS} owners have left in a row`);
   }
 
-  /** Returns the replies, or null if the request is to be sent again. */
+  /** Sends a request without CLIENT ONCE. Returns the replies, or null if the request must be resent. */
   private *sendPlainly({ bytes, frames, db, repeat }: Outgoing): Steps<Buffer[] | null> {
     this.mayHaveRun = repeat !== 'again';
     const replies = yield* this.exchange(bytes, frames);
@@ -127,28 +141,31 @@ export class Deliveries {
     return null;
   }
 
-  /** Works like `sendPlainly`, under CLIENT ONCE. */
+  /** Sends a request under CLIENT ONCE. Returns the replies, or null if the request must be resent. */
   private *sendOnce(request: Outgoing): Steps<Buffer[] | null> {
     const head = this.onceCommand(++this.session.number);
     const bytes = Buffer.concat([head, request.bytes]);
     this.mayHaveRun = true;
     const replies = yield* this.exchange(bytes, request.frames + 1);
     if (replies === null) return this.wire!.wasDismissed ? null : yield* this.recover(request, head, bytes);
-    // The code is not enough here: a script may write, then return its own NOSESSION error, and must not run again.
+    // Compare the whole message, not only the code: a script may write and then return its own NOSESSION error, and
+    // must not run again.
     if (errorText(replies.at(-1)!) !== NO_SESSION) return replies;
     this.hasSession = false;
     if (request.watching === 'checks' && this.watch === 'held') this.watch = 'lost';
     return null;
   }
 
-  /** Returns the stored replies of a request that an earlier owner has run, or null if none has. */
+  /**
+   * Determines whether the previous owner executed a request. Returns the stored replies if it did, and null otherwise.
+   */
   private *recover({ db, frames }: Outgoing, head: Buffer, bytes: Buffer): Steps<Buffer[] | null> {
     const probe = (yield* this.askNextOwner(db, Buffer.concat([head, MULTI, EXEC]), 3))[2];
     if (!isFailure(probe)) return null;
     if (errorCode(probe) !== 'SEQCONFLICT') throw unknownOutcome('The call may have run', errorText(probe));
     const replies = yield* this.askNextOwner(db, bytes, frames + 1);
     const result = replies.at(-1)!;
-    // Any other error may be a refusal of this attempt, and not the stored reply.
+    // Any other error could be a rejection of this second attempt rather than the stored reply.
     if (isSuccessOr(result, 'ERR', 'WRONGTYPE')) return replies;
     throw unknownOutcome('The call has run, but its reply cannot be had', errorText(result));
   }
@@ -162,7 +179,10 @@ export class Deliveries {
     throw unknownOutcome('The call may have run');
   }
 
-  /** Returns with an open wire in database `db`. A server that is full or has no disk may refuse the session. */
+  /**
+   * Ensures that a connection is open with database `db` selected. With `wantsSession`, also tries to create the CLIENT
+   * ONCE session, which a server that is out of memory or has a disk error may reject.
+   */
   private *prepare(db: number, wantsSession: boolean): Steps<void> {
     for (let step = 0, mayBegin = wantsSession; step < MAX_PREPARATIONS; step++) {
       if (this.link.isClosed) throw serverClosed();
@@ -192,11 +212,11 @@ export class Deliveries {
     this.db = db;
   }
 
-  /** Makes sure that the session has a record. Returns false if the server refuses that. */
+  /** Ensures that the server has a record for the session. Returns false if the server rejects it. */
   private *beginSession(): Steps<boolean> {
     const replies = yield* this.exchange(Buffer.concat([this.onceCommand(1), MULTI, EXEC]), 3);
     if (replies === null) return true;
-    // These two errors show that the record is there.
+    // SEQCONFLICT and OLDSEQ both prove that the session record already exists.
     return (this.hasSession = replies.every((reply) => isSuccessOr(reply, 'SEQCONFLICT', 'OLDSEQ')));
   }
 
@@ -204,7 +224,7 @@ export class Deliveries {
     return encoded('CLIENT', 'ONCE', this.session.name, number);
   }
 
-  /** Returns the next `count` replies, or null if the wire closes before. */
+  /** Sends `bytes` and returns the next `count` replies, or null if the connection closes first. */
   private *exchange(bytes: Buffer, count: number): Steps<Buffer[] | null> {
     const wire = this.wire!;
     wire.send(bytes);
@@ -221,7 +241,10 @@ function encoded(...words: (string | number)[]): Buffer {
   return scratch.copyBytes();
 }
 
-/** Returns the error for a call whose outcome nobody can know. `refusal` is the error reply that shows this. */
+/**
+ * Creates the SKEIN_OUTCOME_UNKNOWN error for a call interrupted by the owner's exit. `refusal` is the error reply that
+ * prevented recovery, and becomes the `cause`.
+ */
 export function unknownOutcome(text: string, refusal?: string): Error {
   const options = refusal === undefined ? undefined : { cause: replyError(refusal) };
   return skeinError('SKEIN_OUTCOME_UNKNOWN', `The owner of the directory has ended during the call. ${text}`, options);

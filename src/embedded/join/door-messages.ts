@@ -1,27 +1,34 @@
 /**
- * What is said at the door of a directory's owner: lines of JSON, until a connection turns to RESP.
+ * The IPC protocol between the owner of a directory and joining processes. Messages are lines of JSON, until a
+ * connection switches to RESP. The first message selects the connection type:
  *
- *   join     joiner: join ──► owner: prove, with the secret of its door ──► joiner creates the file that is asked for:
- *            proved, with its settings ──► owner, once it serves and has applied them: warnings, welcome
- *            The connection stays, for ping and pong, and for a new welcome whenever its content changes. Its end
- *            tells the joiner that the owner is gone.
- *   db       joiner: db, with the token ──► owner: `+<its id>`. Then RESP3, with all rights
- *   transactions   joiner: transactions, with the token ──► owner: gateway, once that listens (gateway-thread.ts). The
- *            joiner sends the same message there, followed by those of transaction-messages.ts
- *   client   joiner: client, with the token. Then RESP, as on a port
+ *   join           joiner: join ──► owner: prove, with its secret ──► joiner creates the requested proof file, and sends
+ *                  proved, with its settings ──► owner, once it is serving and has applied them: warnings, welcome.
+ *                  The connection stays open for ping and pong, and for a new welcome whenever its content changes.
+ *                  When it closes, the joiner knows that the owner has exited.
+ *   db             joiner: db, with the token ──► owner: `+<owner id>`. Then RESP3, with all permissions
+ *   transactions   joiner: transactions, with the token ──► owner: gateway, once the gateway listens (gateway-thread.ts).
+ *                  The joiner sends the same message to the gateway, followed by the messages of transaction-messages.ts
+ *   client         joiner: client, with the token. Then RESP, as on a TCP port
  */
 import net from 'node:net';
 import { threadId } from 'node:worker_threads';
 import type { SizeLimits } from '../db/request-size.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
-/** Processes with different versions of the package can join each other as long as this number is the same. */
+/** The protocol version. Processes with different package versions can join each other if this number is equal. */
 export const PROTOCOL = 1;
 
-/** The last bytes on a `db` connection if the owner ends, and has not run the request that lacks its reply. */
+/**
+ * The last message on a `db` connection when the owner shuts down. It guarantees that an unanswered request was not
+ * executed.
+ */
 export const FAREWELL = Buffer.from('>1\r\n+leaving\r\n');
 
-/** A name for this thread. Processes in different containers can have the same id, but not the same start. */
+/**
+ * Uniquely identifies this thread. It includes the start time, because processes in different containers can have the
+ * same PID.
+ */
 export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}`;
 
 const MAX_MESSAGE_BYTES = 1024 * 1024;
@@ -29,10 +36,10 @@ const LF = 10;
 
 export interface Proved {
   readonly kind: 'proved';
-  /** THIS_THREAD of the program that joins. */
+  /** THIS_THREAD of the joining application. */
   readonly thread: string;
   readonly settings: ExplicitSettings;
-  /** True if the joiner has joined an earlier owner, and `settings` are the settings of that owner. */
+  /** True if the joiner was connected to a previous owner, and `settings` are that owner's settings. */
   readonly isRejoin: boolean;
   /** When the joiner started, as Unix time in ms. It is 0 for the owner's own link thread. */
   readonly startedMs: number;
@@ -46,11 +53,14 @@ export type ToOwner =
 
 export interface Welcome {
   readonly kind: 'welcome';
-  /** It opens further connections. */
+  /** Authenticates further connections to this owner. */
   readonly token: string;
-  /** The next owner inherits these. */
+  /** The settings that the next owner inherits. */
   readonly settings: ExplicitSettings;
-  /** True for the youngest joiner, which should be the next owner: a rolling reload replaces it last, if at all. */
+  /**
+   * True for the most recently started joiner. It should become the next owner, because a rolling reload replaces it
+   * last, if at all.
+   */
   readonly isSuccessor: boolean;
   readonly host: string;
   readonly port: number;
@@ -65,13 +75,13 @@ export type FromOwner =
   | { kind: 'warning'; text: string }
   | { kind: 'refusal'; text: string };
 
-/** What a process that has joined needs for further connections. */
+/** The owner's socket address and token, with which a joined process opens further connections. */
 export interface Entrance {
   readonly address: string;
   readonly token: string;
 }
 
-/** Writes one message. A failure is an event of the socket. */
+/** Writes one message as a line of JSON. A failure is emitted as an 'error' event of the socket. */
 export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): void {
   socket.write(`${JSON.stringify(message)}\n`);
 }
@@ -84,8 +94,8 @@ export function enter({ address, token }: Entrance, kind: 'db' | 'client' | 'tra
 }
 
 /**
- * Resolves with the next message, or with null if the connection ends or carries something else. It leaves the socket
- * paused, with the bytes that follow the message.
+ * Resolves with the next message, or with null if the connection closes or the line is too long or not JSON. Leaves the
+ * socket paused, with any bytes after the message still unread.
  */
 export function nextMessage<Message extends ToOwner | FromOwner>(socket: net.Socket): Promise<Message | null> {
   if (socket.destroyed || socket.readableEnded) return Promise.resolve(null);
@@ -113,7 +123,7 @@ function parsed(line: Buffer): unknown {
   try {
     return JSON.parse(line.toString());
   } catch {
-    // The caller closes the connection, which is all that a stranger needs to know.
+    // Invalid JSON needs no error response. The caller closes the connection.
     return null;
   }
 }

@@ -1,9 +1,10 @@
 /**
- * The files by which the openers of a directory find each other: the lock that makes one of them the owner, and the
- * owner's door. The door is a Unix socket in the directory. Where it cannot be (Windows, a long path without /proc), a
- * file of that name has its address, and a secret: once the owner is dead, any user can listen at that address.
+ * The files through which the processes that open a directory find each other: the ownership lock, and the owner's IPC
+ * file (`.skein-….door`). The IPC file is normally a Unix socket in the directory. Where that is impossible (on
+ * Windows, or with a long path and no /proc), it is a regular file that contains the socket's address and a secret. The
+ * secret is needed because any user can listen at that address once the owner has exited.
  *
- * Invariant 1: only the holder of the lock puts a door there, so it may replace what it finds.
+ * Invariant 1: only the holder of the ownership lock creates the IPC file, so it may replace an existing file.
  */
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -19,20 +20,25 @@ import { addExitHook } from '../exit-hooks.ts';
 const IS_WINDOWS = process.platform === 'win32';
 const [GROUP_WRITES, ALL_WRITE, STICKY] = [0o020, 0o002, 0o1000];
 
-/** A journal: `name` is its `appenddirname`. Servers whose files have other names share `dir` without meeting. */
+/**
+ * Identifies a journal by its `dir` and its `appenddirname` (`name`). Servers with different names can share `dir` and
+ * remain independent.
+ */
 export interface Place {
   readonly dir: string;
   readonly name: string;
 }
 
 /**
- * Makes this thread the owner, or returns null if there is one. The data has locks of its own, which the program
- * `skein` and the tools take, too. Only the library takes this one, so its holder always has a door, or soon will.
+ * Tries to acquire the ownership lock. Returns null if another owner holds it. The data files have separate locks,
+ * which the standalone server and the tools also acquire. Only the library acquires this lock, so its holder always
+ * runs an IPC server, or is about to start one.
  */
 export function lockOwnership({ dir, name }: Place): FileLock | null {
   const lock = lockFile(dir, `${name}.owner`);
   if (lock === null) return null;
-  // A door that stays means that the data is still locked, so a process that won this lock could not start.
+  // On exit, release the lock only if the IPC file was removed. A remaining IPC file means that the data is still
+  // locked, so a process that acquired this lock could not start.
   const removeHook = addExitHook(() => fs.existsSync(join(dir, doorFile(name))) || lock.release());
   return {
     isLost: () => lock.isLost(),
@@ -48,12 +54,12 @@ export function proofPath({ dir }: Place, nonce: string): string {
   return join(dir, `.skein-${Buffer.from(nonce, 'hex').toString('hex')}.proof`);
 }
 
-/** Returns the place whose door is the socket of the gateway (gateway-thread.ts). */
+/** Returns the location whose IPC file is the gateway's socket (gateway-thread.ts). */
 export function gatewayPlace({ dir, name }: Place): Place {
   return { dir, name: `${name}.gateway` };
 }
 
-/** Removes the door of a place, whoever has put it there. The lock of `lockOwnership` must be held. */
+/** Removes the IPC file of a location, whichever process created it. The caller must hold the ownership lock. */
 export function removeDoor({ dir, name }: Place): void {
   removeQuietly(systemFiles, join(dir, doorFile(name)));
 }
@@ -67,16 +73,19 @@ export interface FoundDoor {
   readonly secret: string | null;
 }
 
-/** The door of one place. Its addresses are valid until `close`. The methods throw system errors. */
+/**
+ * Creates and resolves the IPC file of one journal location. Addresses are valid until `close`. The methods throw
+ * system errors.
+ */
 export class DoorPath {
-  /** The listener of `listen` sends this secret to show that it is the owner. */
+  /** The secret that the owner sends to a joiner, to prove that it is the process that wrote the IPC file. */
   readonly secret = randomHex(16);
   private readonly dir: string;
   private readonly file: string;
   private readonly path: string;
-  /** The open directory, or -1 on Windows. */
+  /** The file descriptor of the directory, or -1 on Windows. */
   private readonly fd: number;
-  /** The identity of the door that `listen` has put there, or ''. */
+  /** The file identity of the IPC file that `listen` created, or ''. */
   private identity = '';
   private temporary = '';
 
@@ -87,26 +96,30 @@ export class DoorPath {
     this.fd = IS_WINDOWS ? -1 : fs.openSync(dir, 'r');
   }
 
-  /** Returns where the last owner has listened, or null. A socket in the directory needs no secret. */
+  /**
+   * Returns the address published by the most recent owner, or null if there is none. `secret` is null for a socket
+   * inside the directory, which needs no secret.
+   */
   find(): FoundDoor | null {
     try {
       if (fs.lstatSync(this.path).isSocket()) {
         const address = this.addressOf(this.file);
         return address === null ? null : { address, secret: null };
       }
-      // A file that is still being written lacks its last line.
+      // A file that is still being written lacks its final newline.
       const [address, secret, end] = fs.readFileSync(this.path, 'utf8').split('\n');
       return end === undefined ? null : { address, secret };
     } catch (error) {
-      // Windows has the last two for a file that is being removed or written.
+      // Windows reports EPERM and EBUSY for a file that is being removed or written.
       if (hasCode(error, 'ENOENT', 'EPERM', 'EBUSY')) return null;
       throw error;
     }
   }
 
-  /** Lets `listener` listen, as the door. */
+  /** Starts `listener`, and publishes its address as the IPC file. */
   async listen(listener: net.Server): Promise<void> {
-    // Closing a listener removes the path that it has bound. That must not be the door, which may be a successor's.
+    // Bind a temporary name and rename it. Closing a listener unlinks the path that it bound, and by then the final
+    // path may belong to the next owner.
     const draft = `${this.file}.new`;
     fs.rmSync(join(this.dir, draft), { force: true });
     const inside = this.addressOf(draft);
@@ -123,12 +136,12 @@ export class DoorPath {
     this.identity = fileIdentity(this.path);
   }
 
-  /** True if the door is still that of `listen`. */
+  /** True if the IPC file is still the file that `listen` created. */
   get isOwn(): boolean {
     return this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
   }
 
-  /** Removes the door if it is still that of `listen`. */
+  /** Releases all resources, and removes the IPC file unless another owner has replaced it. */
   close(): void {
     if (this.isOwn) removeQuietly(systemFiles, this.path);
     if (this.temporary !== '') fs.rmSync(this.temporary, { recursive: true, force: true });
@@ -145,10 +158,14 @@ export class DoorPath {
     return join(this.temporary, 'door');
   }
 
-  /** Lets those connect who may replace the files of the directory. In a sticky one, as /tmp is, others may not. */
+  /**
+   * Sets the socket's permissions so that the users who may replace files in the directory can connect. In a directory
+   * with the sticky bit, such as /tmp, only the socket's owner can.
+   */
   private setRights(socket: string): void {
     const { mode, uid, gid } = fs.fstatSync(this.fd);
-    // A script of root that takes over must not lock the application out.
+    // If a process that runs as root takes over, give the socket to the directory's owner, so that the application can
+    // still connect.
     if (process.geteuid?.() === 0 && uid !== 0) fs.chownSync(socket, uid, gid);
     const isGroup = (mode & GROUP_WRITES) !== 0 && fs.statSync(socket).gid === gid;
     const others = (mode & ALL_WRITE) !== 0 ? 0o066 : isGroup ? 0o060 : 0;

@@ -1,4 +1,7 @@
-/** The owner's side: it admits other openers of its directory, and serves their connections (door-messages.ts). */
+/**
+ * The owner's IPC server: admits other processes that open its directory, and serves their connections
+ * (ipc-messages.ts).
+ */
 import { existsSync } from 'node:fs';
 import net from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
@@ -32,7 +35,7 @@ import { DoorPath, gatewayPlace, type Place, proofPath, removeDoor } from './doo
 import { Gateway } from './gateway.ts';
 import { SharedSettings } from './shared-settings.ts';
 
-/** What CLIENT LIST shows. */
+/** The client name of joined processes in CLIENT LIST. */
 const CLIENT_NAME = 'joined';
 
 interface Served {
@@ -49,7 +52,10 @@ interface Joiner {
   lastWelcome: Welcome | null;
 }
 
-/** It is open from before the data is loaded until the host ends, so that joiners know that somebody is at work. */
+/**
+ * Listens from before the data is loaded until the host stops, so that joiners can see that an owner is alive even
+ * while it is starting.
+ */
 export class Door {
   private readonly place: Place;
   private readonly settings: SharedSettings;
@@ -59,7 +65,7 @@ export class Door {
   private readonly sockets = new Set<net.Socket>();
   private readonly connections = new Map<Connection, net.Socket>();
   private readonly joiners = new Map<net.Socket, Joiner>();
-  /** What waits until the server serves. */
+  /** The sockets whose requests are deferred until the server is ready, with the handler for each. */
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
   private gateway: Gateway | null = null;
@@ -74,7 +80,7 @@ export class Door {
 
   /** Begins to listen. The lock of `lockOwnership` must be held. Rejects with system errors. */
   async open(): Promise<void> {
-    // A killed owner may have left it, and this one may never start a gateway that would replace it.
+    // Remove a gateway socket left by a killed owner. This owner may never start a gateway that would replace it.
     removeDoor(gatewayPlace(this.place));
     const path = (this.path = new DoorPath(this.place));
     const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
@@ -85,16 +91,19 @@ export class Door {
     });
     this.secret = path.secret;
     await path.listen(listener);
-    // An error now is a failed accept. The joiner sees it, too, and connects again.
+    // After `listen`, an error means that an accept failed. Ignore it: the joiner also sees the failure and reconnects.
     listener.on('error', () => {}).unref();
   }
 
-  /** Removes the sockets of the door and the gateway at the exit of the program. Open connections end with it. */
+  /**
+   * Removes the IPC files of this server and of the gateway when the application exits. Open connections close with the
+   * process.
+   */
   removeSockets(): void {
     if (this.path?.isOwn === true) for (const place of [gatewayPlace(this.place), this.place]) removeDoor(place);
   }
 
-  /** Lets the joiners in. */
+  /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */
   serve(served: Served): void {
     this.served = served;
     served.acceptor.featureParts.push({
@@ -124,7 +133,7 @@ export class Door {
     socket.destroySoon();
   }
 
-  /** Admits a joiner, and answers its pings until it leaves. */
+  /** Runs the join handshake, then answers the joiner's pings until it disconnects. */
   private async attend(socket: net.Socket, protocol: number): Promise<void> {
     const proved = await this.askForProof(socket, protocol);
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
@@ -132,14 +141,14 @@ export class Door {
     socket.on('drain', () => this.joiners.has(socket) && this.host.enter(() => this.sendWelcomes()));
     while ((await nextMessage<ToOwner>(socket))?.kind === 'ping' && !socket.writableNeedDrain) {
       sendMessage(socket, { kind: 'pong' });
-      // A shutdown may have failed since the last ping.
+      // Retry the deferred requests, in case a shutdown has failed since the last ping and the server is serving again.
       this.host.enter(() => this.serveWaiting());
     }
   }
 
-  /** Applies the settings of a joiner, and welcomes or refuses it. */
+  /** Applies a joiner's settings, then sends it a welcome or a refusal. */
   private async admit(socket: net.Socket, proved: Proved, { worker, onSettings }: Served): Promise<void> {
-    // If the server is busy or stops, the joiner connects again, to this owner or to the next.
+    // If the server is busy or shutting down, close the socket. The joiner then reconnects, to this owner or the next.
     const verdict = await this.settings.adopt(proved.settings, proved.isRejoin, configSetOf(worker)).catch(() => null);
     if (verdict === null) socket.destroy();
     else if ('refusal' in verdict) sendMessage(socket, { kind: 'refusal', text: verdict.refusal });
@@ -153,7 +162,9 @@ export class Door {
     });
   }
 
-  /** Sends a welcome to each joiner whose last one is out of date. A joiner that does not read is skipped. */
+  /**
+   * Sends a new welcome to each joiner whose last welcome is out of date. Skips joiners whose socket buffer is full.
+   */
   private sendWelcomes(): void {
     const { server, worker } = this.served!;
     const limits = Object.fromEntries(SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)])) as SizeLimits;
@@ -167,10 +178,14 @@ export class Door {
     }
   }
 
-  /** Returns the joiner's answer, or why the joiner is refused. */
+  /**
+   * Asks the joiner to prove write access to the directory by creating a file. Returns its `proved` message, or the
+   * reason for rejecting it.
+   */
   private async askForProof(socket: net.Socket, protocol: number): Promise<Proved | string> {
     if (protocol !== PROTOCOL) return 'it is open with a version of skein-server that this one cannot join';
-    // The rights of the socket do not tell of a read-only mount, or of the permission model of Node.js.
+    // The socket's permissions are not sufficient proof, because they do not reflect a read-only mount or the Node.js
+    // permission model.
     const nonce = randomHex(16);
     const proof = proofPath(this.place, nonce);
     sendMessage(socket, { kind: 'prove', nonce, secret: this.secret });
@@ -197,7 +212,9 @@ export class Door {
     }
   }
 
-  /** Tells a joined process that the gateway listens, or why it cannot. */
+  /**
+   * Starts the gateway if necessary, and notifies the joined process that the gateway is listening, or of the error.
+   */
   private async openGateway(socket: net.Socket, { acceptor, worker }: Served): Promise<void> {
     const { host, place, token } = this;
     const mayBegin = (): boolean => !acceptor.shutdown.hasBegun;
@@ -237,7 +254,8 @@ export class Door {
     makeOwnClient(connection.session, CLIENT_NAME);
     this.connections.set(connection, socket);
     const onData = (bytes: Buffer): void => {
-      // A write would be refused now, while the next owner can run it.
+      // During shutdown a write would be rejected. Send GOAWAY instead, so that the joiner resends it to the next
+      // owner.
       if (acceptor.shutdown.hasBegun) this.dismiss(connection);
       if (this.connections.has(connection)) connection.onBytes(bytes, 0, bytes.length);
     };
@@ -247,7 +265,7 @@ export class Door {
     socket.resume().write(`+${this.id}\r\n`);
   }
 
-  /** Closes a connection with FAREWELL, unless it is owed the reply to something that has run. */
+  /** Sends GOAWAY and closes the connection, unless the reply to an executed command is still outstanding. */
   private dismiss(connection: Connection): void {
     const { session } = connection;
     const socket = this.connections.get(connection);

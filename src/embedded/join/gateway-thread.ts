@@ -12,7 +12,7 @@ import { relayChannel } from './channel-socket.ts';
 import { nextMessage, type ToOwner } from './door-messages.ts';
 import { DoorPath, gatewayPlace, type Place } from './door-path.ts';
 
-/** What the gateway thread gets at its start. */
+/** The `workerData` of the gateway thread. */
 export interface GatewayData {
   readonly place: Place;
   /** A connection must present this token first. */
@@ -23,8 +23,8 @@ export interface GatewayData {
 const NOT_RELAYED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
 
 /**
- * Listens, and then posts a message to `owner`. Any message from `owner` closes all sockets, which ends the thread.
- * Rejects with system errors.
+ * Starts listening, then posts a message to `owner`. Any message from `owner` closes all sockets, which lets the thread
+ * exit. Rejects with system errors.
  */
 export async function runGateway(owner: MessagePort, { place, token, slot }: GatewayData): Promise<void> {
   const channels: Channels = new Channels({
@@ -51,12 +51,13 @@ export async function runGateway(owner: MessagePort, { place, token, slot }: Gat
     path.close();
     throw error;
   }
-  // An error now is a failed accept. The joined process sees it too, and connects again.
+  // After `listen`, an error means that an accept failed. Ignore it: the joined process also sees the failure and
+  // reconnects.
   listener.on('error', () => {});
   const doorbell = new Doorbell(new Int32Array(slot.words), SLOT.loopBell);
   doorbell.listen(() => channels.poll());
   owner.once('message', () => {
-    // The reply to a last commit may still be in the ring.
+    // Drain the ring first, because it may still contain the reply to a final commit.
     while (channels.poll());
     doorbell.close();
     listener.close();

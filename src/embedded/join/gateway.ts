@@ -10,13 +10,16 @@ import type { GatewayData } from './gateway-thread.ts';
 export interface GatewayDeps extends Pick<GatewayData, 'place' | 'token'> {
   readonly host: EmbeddedHost;
   readonly worker: WorkerThread;
-  /** What CLIENT LIST shows. */
+  /** The client name in CLIENT LIST. */
   readonly clientName: string;
-  /** Returns false while transactions must be left to the next owner. */
+  /** Returns false during shutdown, when new transactions must be left to the next owner. */
   mayBegin(): boolean;
 }
 
-/** The thread starts on demand, also after a failure, and ends with the host. */
+/**
+ * Manages the gateway thread. The thread is started on demand, restarted on demand after a failure, and stopped with
+ * the host.
+ */
 export class Gateway {
   private readonly deps: GatewayDeps;
   private running: { thread: Worker; listening: Promise<void>; exited: Promise<void> } | null = null;

@@ -15,14 +15,17 @@ import { JoinedTransactions } from './joined-transactions.ts';
 import type { Pulse } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';
 
-/** Each attempt waits for an owner, so this many fail only if owners keep ending or closing the connection. */
+/**
+ * The maximum number of attempts to begin a transaction. Each attempt waits for an owner, so all fail only if owners
+ * repeatedly exit or close the connection.
+ */
 const MAX_BEGIN_ATTEMPTS = 30;
 
-/** Sends all requests through the link thread. After the link's end it throws SKEIN_SERVER_CLOSED. */
+/** Sends all requests through the link thread. Throws SKEIN_SERVER_CLOSED after the link thread has stopped. */
 export class JoinedRunner implements CommandRunner {
   /** See CommandRunner. */
   epoch = 0;
-  /** Those of the owner. They are set before the first call. */
+  /** The owner's request size limits. They are set before the first call. */
   limits!: SizeLimits;
   private ownerId = '';
   private own: AttachedRunner | null = null;
@@ -55,8 +58,8 @@ export class JoinedRunner implements CommandRunner {
   }
 
   /**
-   * Lets synchronous calls work as with `ownThread`, after the link thread has taken over. Only the event loop and
-   * `transaction` call this, so no WATCH is cut off from its EXEC.
+   * After the link thread has taken over, switches synchronous calls to an AttachedRunner, as with `ownThread`. Only
+   * the event loop and `transaction` call this method, so the switch never happens between a WATCH and its EXEC.
    */
   private useOwnServer({ admission, lifeline }: ProgramAdmission): void {
     if (this.link.isClosed) return;
@@ -112,7 +115,7 @@ export class JoinedRunner implements CommandRunner {
     };
   }
 
-  /** Fails what still waits. Call it when the link thread has ended. */
+  /** Rejects all pending calls. Call it when the link thread has exited. */
   end(): void {
     this.own?.end();
     this.own = null;

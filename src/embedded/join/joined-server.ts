@@ -1,4 +1,4 @@
-/** What `createServer` returns if another process or thread owns the directory. */
+/** The SkeinServer that `createServer` returns if another process or thread owns the directory. */
 import type { Duplex } from 'node:stream';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
@@ -20,7 +20,7 @@ import type { ExplicitSettings } from './shared-settings.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 
-/** Joins the owner, or takes over if it has just left. Rejects as createServer does. */
+/** Joins the owner, or takes over if the owner has just exited. Rejects like createServer. */
 export async function joinOwner(
   place: Place,
   settings: ExplicitSettings,
@@ -31,8 +31,8 @@ export async function joinOwner(
 }
 
 /**
- * Has the owner apply settings, as it does for a process that joins. The owner may be in this thread, because no
- * synchronous call is made. Rejects as createServer does.
+ * Makes the owner apply `settings`, by briefly joining it. The owner may be on this thread, because no synchronous call
+ * is made. Rejects like createServer.
  */
 export async function proposeSettings(
   place: Place,
@@ -43,7 +43,7 @@ export async function proposeSettings(
   await server.close();
 }
 
-/** Tells the program that one of its options is not in force. */
+/** Emits a process warning that one of the application's options was not applied. */
 export function warnOfOption(text: string): void {
   process.emitWarning(text, { code: 'SKEIN_OPTION_NOT_APPLIED' });
 }
@@ -65,7 +65,7 @@ const SYSTEM_CLOCK: ServerClock = {
   reset: refuseClock,
 };
 
-/** A take-over changes nothing that a program can see of it, except the speed. */
+/** A proxy for the owner's server. A takeover is transparent to the application, except for its effect on speed. */
 class JoinedServer implements SkeinServer {
   private readonly started = Promise.withResolvers<void>();
   readonly closed: Promise<void>;
@@ -79,7 +79,7 @@ class JoinedServer implements SkeinServer {
   private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private hasEnded = false;
-  /** Why the link has ended, or null if it was closed. */
+  /** The error with which `closed` rejects when the link thread exits, or null after an orderly close. */
   private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the link to the owner has ended');
 
   constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
@@ -123,7 +123,7 @@ class JoinedServer implements SkeinServer {
     );
   }
 
-  /** Resolves when the owner has admitted this process, or rejects with the reason why it has not. */
+  /** Resolves when the owner has admitted this process, or rejects with the reason for the failure. */
   async whenJoined(): Promise<this> {
     await Promise.race([this.started.promise, this.closed.then(() => Promise.reject(serverClosed()))]);
     return this;
@@ -187,7 +187,7 @@ class JoinedServer implements SkeinServer {
     const wasRunning = !this.hasEnded;
     await this.asyncCalls.close();
     this.thread.postMessage('close');
-    // If the server ended earlier, `closed` has the cause.
+    // If the server had already stopped, its failure is reported by `closed`, not by `close()`.
     await this.closed.catch((error) => (wasRunning ? Promise.reject(error) : undefined));
   }
 

@@ -1,7 +1,7 @@
 /**
- * `db.transaction()` in a joined process. If the owner dies before the commit, the transaction is aborted. If it dies
- * during the commit, the next owner knows the outcome: a commit stores a record of CLIENT ONCE in the same journal
- * transaction, and an empty MULTI with the same number returns the stored reply.
+ * Implements `db.transaction()` in a joined process. If the owner exits before the commit, the transaction is aborted.
+ * If it exits during the commit, the next owner can determine the outcome: a commit stores a CLIENT ONCE record in the
+ * same journal transaction, and an empty MULTI with the same sequence number returns the stored reply.
  */
 import { isNativeError } from 'node:util/types';
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
@@ -32,7 +32,8 @@ export class JoinedTransactions {
       if (!this.beginRecorded(timeoutMs)) return false;
     } catch (error) {
       if (String(Object(error).code).startsWith('SKEIN_')) throw error;
-      // The owner cannot store a record at maxmemory or after a disk error, but reads and deletions must still work.
+      // Retry without CLIENT ONCE. The owner cannot store a session record at `maxmemory` or after a disk error, but
+      // reads and deletions must still work.
       isRecorded = false;
       if (!this.client.begin(timeoutMs)) return false;
     }
@@ -42,7 +43,7 @@ export class JoinedTransactions {
     throw transactionAborted('the owner of the directory has ended. It is safe to run the transaction again');
   }
 
-  /** Works like TransactionClient.begin under CLIENT ONCE, and begins the session if it has no record. */
+  /** Like TransactionClient.begin under CLIENT ONCE. Creates the session first if the server has no record of it. */
   private beginRecorded(timeoutMs: number): boolean {
     const { client, session } = this;
     try {
@@ -54,7 +55,10 @@ export class JoinedTransactions {
     return client.begin(timeoutMs, [session.name, ++session.number]);
   }
 
-  /** Asks the next owner for the outcome of the last commit. The question also prevents a later use of its number. */
+  /**
+   * Asks the next owner whether the last commit succeeded. The query also consumes the sequence number, so the commit
+   * cannot take effect later.
+   */
   private hasCommitted(): boolean {
     try {
       return this.runEmpty(this.session.number) === 'OK';
@@ -63,7 +67,7 @@ export class JoinedTransactions {
     }
   }
 
-  /** Runs an empty MULTI under CLIENT ONCE, and returns the reply of EXEC. Number 1 begins the session. */
+  /** Runs an empty MULTI under CLIENT ONCE, and returns the reply of EXEC. Sequence number 1 creates the session. */
   private runEmpty(number: number): unknown {
     const request = new Request();
     for (const words of [['CLIENT', 'ONCE', this.session.name, number], ['MULTI'], ['EXEC']]) request.addCommand(words);

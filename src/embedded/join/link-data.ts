@@ -1,4 +1,4 @@
-/** What a joined program and its link thread share, and what they send each other. */
+/** The shared memory and messages between a joined application and its link thread. */
 import type { MessagePort } from 'node:worker_threads';
 import type { SlotMemory } from '../attach/link-memory.ts';
 import { type CodedError, type SentError, skeinError } from '../errors.ts';
@@ -7,21 +7,24 @@ import type { Entrance, Welcome } from './door-messages.ts';
 import type { Place } from './door-path.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
-/** What the link thread gets at its start. */
+/** The `workerData` of the link thread. */
 export interface LinkData {
   readonly place: Place;
   readonly settings: ExplicitSettings;
-  /** THIS_THREAD of the program. */
+  /** THIS_THREAD of the application's thread. */
   readonly thread: string;
   /** True if the thread opens a free port, and forwards its clients to the owner. */
   readonly forwards: boolean;
   readonly wantsLog: boolean;
-  /** The words of CONTROL and the rings, as an attached thread has them with its server. */
+  /** The CONTROL words and the rings, in the same layout as between an attached thread and its server. */
   readonly control: SharedArrayBuffer;
   readonly slot: SlotMemory;
-  /** After a take-over it carries the ProgramAdmission, which the program can receive without its event loop. */
+  /**
+   * After a takeover, this port carries the ProgramAdmission. The application can receive it synchronously, without its
+   * event loop.
+   */
   readonly lifeline: MessagePort;
-  /** See Pulse. */
+  /** See Heartbeat. */
   readonly pulse: SharedArrayBuffer;
   readonly timeoutMs: number;
   readonly exitFlag: Int32Array;
@@ -29,7 +32,10 @@ export interface LinkData {
 
 export type ToLink = 'close' | ExitRequest;
 
-/** `port` is the port that forwards, or 0. */
+/**
+ * Messages from the link thread to the application. `port` is the local TCP port that forwards clients to the owner, or
+ * 0.
+ */
 export type FromLink =
   | { kind: 'joined'; entrance: Entrance; welcome: Welcome; port: number }
   | { kind: 'log'; line: string }
@@ -42,8 +48,8 @@ export const TICK_MS = 500;
 const [TICKS, HEARD_AT] = [0, 1];
 
 /**
- * Tells how long the owner has been silent. The link thread counts ticks instead of reading a clock, so no time passes
- * while this process is stopped, the machine sleeps, or that thread loads the data.
+ * Measures how long the owner has been unresponsive. The link thread counts ticks instead of reading a clock, so no
+ * time is counted while this process is suspended, the machine sleeps, or the link thread loads the data.
  */
 export class Pulse {
   readonly memory: SharedArrayBuffer;
@@ -68,13 +74,16 @@ export class Pulse {
     Atomics.store(this.words, HEARD_AT, this.ticks);
   }
 
-  /** Returns true if somebody who has waited since `startTick` should give up. */
+  /**
+   * Returns true if the owner has been unresponsive for longer than the timeout, counting from `startTick` at the
+   * earliest.
+   */
   isOverdue(startTick: number): boolean {
     const silentTicks = this.ticks - Math.max(startTick, Atomics.load(this.words, HEARD_AT));
     return silentTicks > Math.ceil(this.timeoutMs / TICK_MS);
   }
 
-  /** Returns the error for a wait that is overdue. `mayHaveRun` is true if a change was sent and has no answer. */
+  /** Creates the error for a timed-out call. `mayHaveRun` is true if a write was sent and has not been answered. */
   timeoutError(mayHaveRun: boolean): CodedError {
     const text =
       `The process that owns the directory has not answered for ${this.timeoutMs} ms. It is stopped, or its code ` +

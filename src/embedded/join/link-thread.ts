@@ -1,9 +1,10 @@
 /**
- * The link thread of a process that has joined. It keeps a connection to the owner, and relays the program's channels.
- * When the owner is gone it competes for the lock, and the winner runs the server in this thread, because the program
- * may be inside a synchronous call. Then it joins that server like any other.
+ * The link thread of a joined process. It maintains a connection to the owner, and relays the application's channels.
+ * When the owner exits, the link threads compete for the ownership lock. The winner runs the server on its link thread,
+ * because the application's thread may be blocked in a synchronous call. It then joins that server like any other
+ * owner.
  *
- * It imports the server only for a take-over, so that it starts fast and stays small.
+ * The server code is imported only for a takeover, so that this thread starts quickly and uses little memory.
  */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -36,15 +37,23 @@ import { DoorPath, gatewayPlace, lockOwnership, proofPath } from './door-path.ts
 import { type FromLink, type LinkData, Pulse, TICK_MS, type ToLink } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
-/** The pause between two attempts to join, and how many of them there are for each attempt at the lock. */
+/** The delay between attempts to join. Every JOINS_PER_LOCK attempts, the thread also tries to acquire the lock. */
 const RETRY_MS = 20;
 const JOINS_PER_LOCK = 10;
-/** For this many attempts, about a second, only the successor competes for the lock. It may have ended, too. */
+/**
+ * For this many attempts (about one second), only the designated successor tries to acquire the lock. The other joiners
+ * compete afterwards, because the successor may also have exited.
+ */
 const SUCCESSOR_HEAD_START = 50;
-/** The system may need a moment to close the other locks and the port of an owner that was killed. */
+/**
+ * The delays before retrying a failed server start. The operating system may need some time to release the other locks
+ * and the port of a killed owner.
+ */
 const START_PAUSES_MS = [100, 1000];
 
-/** Runs in the link thread, until the program closes it or the data cannot be had. */
+/**
+ * Runs on the link thread until the application closes it, or until it can neither join an owner nor start the server.
+ */
 export class LinkThread {
   private readonly program: MessagePort;
   private readonly data: LinkData;
@@ -52,14 +61,14 @@ export class LinkThread {
   private readonly door: DoorPath;
   private gateway: DoorPath | null = null;
   private readonly channels: Channels;
-  /** What the next server of this thread starts with. */
+  /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
   private port = 0;
-  /** The connection on which it joins, and whether the owner waits for a ping there. */
+  /** The `join` connection to the owner. `mayPing` is true if the next tick should send a ping on it. */
   private control: net.Socket | null = null;
   private mayPing = false;
   private lastRefusal = '';
-  /** It is null while there is no owner. */
+  /** The current owner's endpoint, or null while no owner has admitted this process. */
   private entrance: Entrance | null = null;
   private readonly waiting = new Set<(entrance: Entrance) => void>();
   private hasJoined = false;
@@ -79,18 +88,21 @@ export class LinkThread {
     this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
   }
 
-  /** Never rejects: the message `ended` has the cause. */
+  /**
+   * Runs the loop that joins the owner or takes over. Never rejects: a failure is sent to the application in the
+   * `ended` message.
+   */
   async run(): Promise<void> {
     const { program, data } = this;
     reportExit(data.exitFlag);
     program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread()));
-    // The program probes the port with messages, which must not pile up.
+    // Discard the application's liveness probes, which would otherwise accumulate in the port's queue.
     data.lifeline.on('message', () => {});
     new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());
     setInterval(() => this.tick(), TICK_MS);
     try {
       if (data.forwards) await this.openPort();
-      // The program has just tried the lock.
+      // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
       for (let attempt = 1; !this.isEnding; attempt++) {
         if (attempt < 0) this.pulse.recordSignOfLife();
         else if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
@@ -111,7 +123,10 @@ export class LinkThread {
     this.mayPing = false;
   }
 
-  /** Tells the program that the link has ended. `failure` is null if nothing has failed. */
+  /**
+   * Closes the server if this thread runs it, releases the lock, and notifies the application. `failure` is null for an
+   * orderly close.
+   */
   private async end(failure: unknown): Promise<void> {
     if (this.isEnding) return;
     this.isEnding = true;
@@ -158,7 +173,10 @@ export class LinkThread {
     return starting;
   }
 
-  /** Joins the owner, and resolves with true when it is gone. Resolves with false if it was not let in. */
+  /**
+   * Joins the owner and stays connected. Resolves with true when the owner has disconnected, or with false if this
+   * process was not admitted.
+   */
   private async stayWithOwner(): Promise<boolean> {
     const found = this.isEnding ? null : this.door.find();
     if (found === null) return false;
@@ -180,7 +198,10 @@ export class LinkThread {
     return wasWelcome;
   }
 
-  /** Gives the proof, and listens to the owner. Resolves with its last word: a refusal, or null. */
+  /**
+   * Creates the proof file, then handles the owner's messages. Resolves with the owner's refusal, or with null when the
+   * connection closes.
+   */
   private async converse(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
     const { place, thread } = this.data;
     const proof = proofPath(place, nonce);
@@ -190,7 +211,7 @@ export class LinkThread {
     for (;;) {
       this.mayPing = true;
       const message = await nextMessage<FromOwner>(socket);
-      // The owner removes the file, unless it dies first.
+      // The owner normally removes the proof file, but it may have exited before doing so.
       if (message === null) removeQuietly(systemFiles, proof);
       if (message === null || message.kind === 'refusal') return message;
       this.pulse.recordSignOfLife();
@@ -209,7 +230,11 @@ export class LinkThread {
     this.waiting.clear();
   }
 
-  /** A script without the access rules of the others may have won the lock between two owners. They outlast it. */
+  /**
+   * Handles a refusal by the owner. It is fatal only for the first join. Afterwards the process warns and keeps
+   * retrying, because the new owner may be a short-lived script with different access rules that happened to acquire
+   * the lock.
+   */
   private async onRefusal(text: string): Promise<void> {
     if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
     if (text !== this.lastRefusal) this.tell({ kind: 'refused', text });
@@ -224,7 +249,10 @@ export class LinkThread {
     else run(this.entrance);
   }
 
-  /** The port is only for this machine: the owner takes its clients for local ones, so protected mode cannot work. */
+  /**
+   * Opens a local TCP port that forwards clients to the owner. It binds only the loopback address, because the owner
+   * treats forwarded clients as local, so protected mode cannot reject remote clients.
+   */
   private async openPort(): Promise<void> {
     const listener = net.createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
       const forward = (entrance: Entrance): void => relay(client, enter(entrance, 'client'));
@@ -232,14 +260,14 @@ export class LinkThread {
       this.withOwner(forward);
     });
     await once(listener.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-    // An error now is a failed accept. The client sees it, too, and connects again.
+    // After `listen`, an error means that an accept failed. Ignore it: the client also sees the failure and reconnects.
     listener.on('error', () => {});
     this.port = (listener.address() as AddressInfo).port;
   }
 
   /**
-   * Gives a channel a socket. Its first bytes are a request for a `db` connection, or the BEGIN of a transaction. No
-   * more bytes follow until the owner has answered.
+   * Connects a new channel to the owner. The channel's first bytes are either CONNECT, for a `db` connection, or the
+   * BEGIN of a transaction. No more bytes follow until the owner has responded.
    */
   private accept(channel: Channel): void {
     let open = (entrance: Entrance): void => this.join(channel, entrance);
@@ -263,8 +291,8 @@ export class LinkThread {
   /** Asks the owner to start its gateway, and relays the channel there. */
   private async joinGateway(channel: Channel, entrance: Entrance, begin: Buffer): Promise<void> {
     const { channels } = this;
-    // This thread cannot relay a transaction for which its own server blocks it. The program retries as an attached
-    // thread.
+    // If this thread runs the server, it blocks during a transaction and cannot also relay it. Close the channel, so
+    // that the application retries as an attached thread.
     if (this.lock !== null) return channels.close(channel);
     const request = enter(entrance, 'transactions').on('error', () => {});
     const answer = await nextMessage<FromOwner>(request);
@@ -285,7 +313,10 @@ export class LinkThread {
     channels.close(channel);
   }
 
-  /** Looks for the owner again after a connection has got no answer: the owner is gone, or has been replaced. */
+  /**
+   * Closes the `join` connection so that the owner is looked up again. Called when a connection got no response,
+   * because the owner has exited or been replaced.
+   */
   private forgetOwner(entrance: Entrance): void {
     if (this.entrance === entrance) this.control!.destroy();
   }

@@ -1,6 +1,7 @@
 /**
- * `createServer` with a journal: the first opener of the directory owns the data, and the others join it. The openers
- * in one thread share one server, because an owner in the caller's own thread could not answer a synchronous call.
+ * Implements `createServer` with an AOF: the first caller to open the directory owns the data, and later callers join
+ * it. All callers on one thread share one server, because an owner on the caller's own thread could not answer a
+ * synchronous call.
  */
 import type { Duplex } from 'node:stream';
 import type { SettingValue } from '../../config/settings-codec.ts';
@@ -15,30 +16,39 @@ import { lockOwnership, type Place } from './door-path.ts';
 import { joinOwner, proposeSettings, warnOfOption } from './joined-server.ts';
 import { explicitSettings } from './shared-settings.ts';
 
-/** A server of this thread, and how many have it open. */
+/** A server opened on this thread, with its reference count (`users`). */
 interface Opened {
   readonly options: ServerOptions;
-  /** The settings that the openers of this thread have named. */
+  /** The settings that callers on this thread have set explicitly. */
   readonly settings: Map<string, SettingValue>;
-  /** It is null if the server has joined another. */
+  /** The ownership lock, or null if this thread joined another owner. */
   readonly lock: FileLock | null;
   readonly server: Promise<SkeinServer>;
-  /** Resolves when the server has ended or has failed to start, and its lock is free. */
+  /** Resolves when the server has stopped or failed to start, and its lock has been released. */
   readonly ended: Promise<void>;
   users: number;
 }
 
-/** Bundlers such as that of Next.js put several copies of this module into one thread, and they must all meet. */
+/**
+ * The key of the global registry of open directories. It is global because bundlers such as that of Next.js load
+ * several copies of this module on one thread, which must share the registry.
+ */
 const OPENED = Symbol.for(`skein-server ${SKEIN_VERSION} directories`);
 
-/** Returns the journal of these settings, or null if a next owner could not go on from the files. */
+/**
+ * Returns the journal location for these settings. Returns null without an AOF or for a replica, because a next owner
+ * could not resume from the files.
+ */
 export function placeOf({ values }: LoadedSettings): Place | null {
   if (values.get('appendonly') !== 1 || values.get('replicaof') !== '') return null;
   const [dir, name] = (['dir', 'appenddirname'] as const).map((one) => fromByteString(values.get(one) as string));
   return { dir, name };
 }
 
-/** Opens a place. `startOwner` starts a server with a door, while this thread holds the lock. */
+/**
+ * Opens a journal location as its owner, or joins the existing owner. `startOwner` is called while this thread holds
+ * the ownership lock, and must start a server with an IPC server.
+ */
 export async function openDirectory(
   place: Place,
   loaded: LoadedSettings,
@@ -74,7 +84,10 @@ export async function openDirectory(
   }
 }
 
-/** Checks the options that are not settings, which only the first opener of a thread can choose. */
+/**
+ * Checks a later caller's non-setting options, which only the first caller on a thread can choose. Throws or warns if
+ * they conflict.
+ */
 function checkLaterOpener({ dir }: Place, first: Opened, options: ServerOptions): void {
   const refusal = (text: string): Error => skeinError('SKEIN_START_FAILED', `${dir} cannot be opened: ${text}`);
   if (first.lock?.isLost() === true) throw refusal('its files were removed, but this thread still has it open');
@@ -86,7 +99,7 @@ function checkLaterOpener({ dir }: Place, first: Opened, options: ServerOptions)
     warnOfOption(`${dir}: this thread has it open with port: false, and the server gets no free port`);
 }
 
-/** What one opener has of its thread's server. The server ends when the last of them closes. */
+/** One caller's handle to the thread's shared server. The server stops when the last handle is closed. */
 class OpenServer implements SkeinServer {
   readonly closed: Promise<void>;
   readonly replica = null;
@@ -151,7 +164,7 @@ class OpenServer implements SkeinServer {
     if (this.#closing !== null) return this.#closing.catch(() => {});
     if (--this.#opened.users > 0) this.#left.resolve();
     const closing = this.#opened.users > 0 ? Promise.resolve() : this.#server.close();
-    // The adapters clean up when `closed` settles, so that comes first.
+    // Resolve only after `closed` has settled, because the adapters clean up at that point.
     return (this.#closing = closing.finally(() => this.closed.catch(() => {})));
   }
 

@@ -1,4 +1,4 @@
-/** Requests on their way to the owner, and what may be done with each if the owner leaves without an answer. */
+/** Requests to be sent to the owner, classified by how each can be retried if the owner exits without replying. */
 import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { commandsOf, mayBlock } from '../db/command-forms.ts';
@@ -9,19 +9,22 @@ export const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 
 export interface Outgoing {
   readonly bytes: Buffer;
-  /** The number of its replies. */
+  /** The number of replies to expect. */
   readonly frames: number;
   readonly db: number;
   /**
-   * `again`: it changes nothing, and is sent again. `once`: it runs under CLIENT ONCE, so the next owner knows whether
-   * it has run. `never`: nobody can know, as with PUBLISH and BLPOP.
+   * The retry policy. `again`: the request has no side effects, and is simply resent. `once`: it runs under CLIENT
+   * ONCE, so the next owner can determine whether it was executed. `never`: the outcome cannot be determined, as for
+   * PUBLISH and BLPOP.
    */
   readonly repeat: 'again' | 'once' | 'never';
-  /** What it does with the watched keys of its connection. */
+  /**
+   * The effect on the connection's watched keys: `adds` for WATCH, `checks` for a transaction, and `ends` for UNWATCH.
+   */
   readonly watching: 'adds' | 'checks' | 'ends' | null;
 }
 
-/** Copies a request. */
+/** Copies a request, and determines its retry policy and its effect on watched keys. */
 export function outgoingOf(request: Request): Outgoing {
   const { frames, db, command } = request;
   const name = command?.fullName;
@@ -41,17 +44,22 @@ function changesNothing(command: Command | null): boolean {
   return (flagBits & FLAG.readonly) !== 0 || (flagBits & (FLAG.may_replicate | FLAG.admin)) === 0;
 }
 
-/** Returns true if a command does the same alone and inside MULTI, which is how CLIENT ONCE runs it. */
+/**
+ * Returns true if a command behaves the same inside MULTI as on its own. CLIENT ONCE runs commands like a transaction.
+ */
 function isLikeInTransaction({ run, hasSteps, flagBits, spec }: Command): boolean {
   return run !== null && !hasSteps && (flagBits & FLAG.no_multi) === 0 && spec.movesKeys !== true;
 }
 
-/** Returns true if a request may travel together with others that have the same `repeat`. */
+/** Returns true if a request can be batched with other requests that have the same `repeat` policy. */
 export function mayShareTrip({ command, args }: Request): boolean {
   return command?.oneKey === true && !command.isScript && isLikeInTransaction(command) && !mayBlock({ command, args });
 }
 
-/** Returns one request for several single commands. Writes become a transaction, which needs one CLIENT ONCE. */
+/**
+ * Combines several single-command requests into one. Writes are wrapped in a transaction, so that they need only one
+ * CLIENT ONCE.
+ */
 export function combined(requests: readonly Outgoing[]): Outgoing {
   const [{ db, repeat }] = requests;
   const parts = requests.map(({ bytes }) => bytes);

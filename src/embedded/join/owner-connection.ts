@@ -1,6 +1,7 @@
 /**
- * A connection of a joined process's `Db`, which outlasts the owners. It has one request under way, so that a take-over
- * cannot change their order. The calls that gather meanwhile travel together.
+ * A logical connection of a joined process's `Db`, which survives changes of the owner. It has at most one request in
+ * flight, so that a takeover cannot reorder requests. Calls that are queued meanwhile are sent together as the next
+ * batch.
  */
 import Denque from 'denque';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
@@ -16,7 +17,7 @@ import { Deliveries, newOnceSession, type OnceSession, type Steps } from './deli
 import { type Pulse, TICK_MS } from './link-data.ts';
 import { combined, mayShareTrip, type Outgoing, outgoingOf } from './outgoing.ts';
 
-/** The limits of the calls that travel together. */
+/** The maximum number of calls and bytes in one batch. */
 const MAX_TRIP_CALLS = 128;
 const MAX_TRIP_BYTES = 64 * 1024;
 const LF = 10;
@@ -24,10 +25,15 @@ const LF = 10;
 export interface OwnerConnectionDeps {
   readonly link: ServerLink;
   readonly pulse: Pulse;
-  /** The sessions of closed connections. Each is a key for an hour, so they are used again. */
+  /**
+   * The CLIENT ONCE sessions of closed connections. They are reused, because each session occupies a key for an hour.
+   */
   readonly sessions: OnceSession[];
   onGreeting(ownerId: string): void;
-  /** Called before the calls of a connection fail for a timeout. `unsentError` is for calls that were not sent. */
+  /**
+   * Called before a connection's calls are rejected because of a timeout. `unsentError` is the error for calls that
+   * were not sent.
+   */
   onTimeout(connection: OwnerConnection, unsentError: Error): void;
 }
 
@@ -45,7 +51,10 @@ interface Trip {
   readonly startTick: number;
 }
 
-/** Serves any database. After a timeout it can be used again; after `close` or an abort it cannot. */
+/**
+ * Sends requests for any database to the current owner. It remains usable after a timeout, but not after `close` or an
+ * abort.
+ */
 export class OwnerConnection implements PooledConnection {
   isClosed = false;
   onIdle = (): void => {};
@@ -56,7 +65,7 @@ export class OwnerConnection implements PooledConnection {
   private trip: Trip | null = null;
   private timer: NodeJS.Timeout | null = null;
   private receiver: { pushes: PushReceiver; wantsBuffers: boolean } | null = null;
-  /** The confirmed subscription, which each new owner gets again. */
+  /** The confirmed subscribe request, which is resent to each new owner. */
   private subscription: Outgoing | null = null;
 
   constructor(deps: OwnerConnectionDeps) {
@@ -84,7 +93,8 @@ export class OwnerConnection implements PooledConnection {
         throw error;
       };
     };
-    // The owner may have left since the last call. A request that is not sent to it has no unknown outcome.
+    // Poll first, to detect an owner that has exited since the last call. A request that is never sent to that owner
+    // cannot have an unknown outcome.
     link.channels.poll();
     this.add({
       request: outgoingOf(request),
@@ -104,13 +114,13 @@ export class OwnerConnection implements PooledConnection {
     return result!();
   }
 
-  /** An abort closes the connection, which takes back a command that waits. */
+  /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
   runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
     return this.send(outgoingOf(request), request.wantsBuffers, mayShareTrip(request), signal);
   }
 
   async subscribe(request: Request, count: number, pushes: PushReceiver): Promise<void> {
-    // Without a name there is no confirmation, but an error.
+    // Expect at least one reply: a subscribe command without channels gets an error instead of confirmations.
     const subscription = { ...outgoingOf(request), frames: Math.max(count, 1) };
     this.receiver = { pushes, wantsBuffers: request.wantsBuffers };
     await this.send(subscription, false, false);
@@ -156,10 +166,13 @@ export class OwnerConnection implements PooledConnection {
     return true;
   }
 
-  /** Goes on as far as the replies so far allow. */
+  /**
+   * Resumes the current batch and starts the following batches, until one has to wait for a reply or the queue is
+   * empty.
+   */
   private advance(): void {
     const failure = this.receiver === null ? undefined : this.deliveries.wire?.replies.find(isFailure);
-    // A subscription fails as a whole, with one reply.
+    // A failed subscribe command gets a single error reply, not one reply per channel.
     if (failure !== undefined) this.end(replyError(errorText(failure)));
     for (let trip: Trip | null; (trip = this.trip ??= this.nextTrip()) !== null; this.trip = null) {
       try {
@@ -201,7 +214,8 @@ export class OwnerConnection implements PooledConnection {
     if (request.repeat === 'again') return calls.forEach((call, i) => void settle(call, replies[i]));
     const results = replies.at(-1)!;
     if (isFailure(results)) {
-      // One refused command stops a whole transaction, so each now gets an answer of its own.
+      // One rejected command aborts the whole transaction. Requeue the calls individually, so that each gets its own
+      // reply.
       for (const call of calls.toReversed()) this.queue.unshift({ ...call, mayShareTrip: false });
       return;
     }
@@ -214,11 +228,14 @@ export class OwnerConnection implements PooledConnection {
     yield* this.deliveries.deliver(subscription);
   }
 
-  /** Fails the pending calls if the owner has been silent for too long. Call it while the event loop is blocked. */
+  /**
+   * Rejects the pending calls if the owner has been unresponsive for too long. A timer calls it; code that blocks the
+   * event loop must call it directly.
+   */
   checkPulse(): void {
     const { pulse, link } = this.deps;
     if (this.trip === null || !pulse.isOverdue(this.trip.startTick)) return;
-    // The reply may have come while this thread was busy.
+    // Poll before failing, because the reply may have arrived while this thread was busy.
     const { trip } = this;
     link.channels.poll();
     if (this.trip !== trip) return;
@@ -240,7 +257,7 @@ export class OwnerConnection implements PooledConnection {
     if (this.receiver !== null) this.end(error);
   }
 
-  /** Rejects the calls that are under way with `error`, and those that were not sent with `unsentError`. */
+  /** Rejects the in-flight calls with `error`, and the calls that were not sent with `unsentError`. */
   private failAll(error: unknown, unsentError: unknown): void {
     if (this.trip !== null) this.giveUp(this.trip, error);
     this.deliveries.disconnect();
@@ -259,7 +276,10 @@ function goTogether(a: Call, b: Call): boolean {
   return a.mayShareTrip && b.mayShareTrip && a.request.repeat === b.request.repeat && a.request.db === b.request.db;
 }
 
-/** `refusal` is the reply to a command that has made its transaction fail. */
+/**
+ * Resolves or rejects a call with its reply. `refusal` is the error reply of a queued command that aborted the
+ * transaction.
+ */
 function settle(call: Call, reply: Buffer, refusal?: Buffer): void {
   try {
     call.resolve(requestResult(reply, call.wantsBuffers, refusal));

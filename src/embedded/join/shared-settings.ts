@@ -1,22 +1,23 @@
 /**
- * The settings of a server that several openers share. The settings that a new opener names are applied to the running
- * server, so a rolling reload can change them, and the next owner inherits them. A setting that cannot be applied gives
- * a warning, or a refusal if the opener would rely on a durability or an access restriction that is not in force.
+ * The settings of a server that is shared by several openers (callers of `createServer`). A new opener's explicit
+ * settings are applied to the running server, so that a rolling reload can change them, and the next owner inherits
+ * them. A setting that cannot be applied causes a warning. The opener is rejected instead if it would rely on a
+ * durability guarantee or an access restriction that is not in effect.
  */
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { type SettingName, settingByName } from '../../config/settings-table.ts';
 
-/** The settings that options have named, with their parsed values, in which paths are absolute. */
+/** The settings that were explicitly given as options, with their parsed values. Paths are absolute. */
 export type ExplicitSettings = readonly (readonly [SettingName, SettingValue])[];
 
 /**
- * Runs one CONFIG SET with these byte strings. Resolves with null, or with the reason why nothing was changed. Rejects
- * if the server cannot answer at present.
+ * Runs one CONFIG SET with these latin1 byte strings. Resolves with null on success, or with the reason why nothing was
+ * changed. Rejects if the server currently cannot run the command.
  */
 export type ConfigSet = (namesAndValues: string[]) => Promise<string | null>;
 
-/** The answer to an opener. The texts have no values of settings, because those may be secrets. */
+/** The response to an opener. The messages contain no setting values, because values may be secrets. */
 export type Verdict = { refusal: string } | { warnings: string[] };
 
 const PROTECTS_DATA = /^(appendfilename|(shard-)?appendfsync|durability-rule)$/;
@@ -24,8 +25,8 @@ const PROTECTS_ACCESS =
   /^(requirepass|user|aclfile|rename-command|protected-mode|(http-)?bind|http-tls.*|tls-(?!port$).*)$/;
 
 /**
- * Leaves out what belongs to each process: its own path to the directory, and its free port. A password takes the
- * place of the file that it was read from, because the content of that file may change.
+ * Returns the explicit settings to share, omitting per-process values: the path of `dir`, and `port` 0 (a free port). A
+ * password file setting is replaced by the password that was read, because the file's content may change.
  */
 export function explicitSettings({ values, mentioned }: LoadedSettings): ExplicitSettings {
   return [...mentioned].flatMap((name) => {
@@ -37,10 +38,11 @@ export function explicitSettings({ values, mentioned }: LoadedSettings): Explici
 }
 
 /**
- * The owner's record of the settings that its openers have named. Changes by a client's CONFIG SET are not part of it.
+ * The owner's record of the settings that its openers have set explicitly. Changes made by a client's CONFIG SET are
+ * not recorded.
  */
 export class SharedSettings {
-  /** The values of the start, with the changes of later openers. */
+  /** The startup values, updated with the changes of later openers. */
   private readonly configured: Map<SettingName, SettingValue>;
   private readonly named: Map<SettingName, SettingValue>;
   private lastAdoption: Promise<unknown> = Promise.resolve();
@@ -56,8 +58,8 @@ export class SharedSettings {
   }
 
   /**
-   * Applies the settings of an opener, after those of earlier calls. With `isRejoin` they are those of the previous
-   * owner, and only fill in what no opener of this server has named. Rejects if `configSet` does.
+   * Applies an opener's settings. Concurrent calls are serialized. With `isRejoin`, the settings come from the previous
+   * owner, and only those that no opener of this server has set are applied. Rejects if `configSet` rejects.
    */
   adopt(settings: ExplicitSettings, isRejoin: boolean, configSet: ConfigSet): Promise<Verdict> {
     const adopt = () => this.adoptNow(settings, isRejoin, configSet);
@@ -67,13 +69,15 @@ export class SharedSettings {
   private async adoptNow(settings: ExplicitSettings, isRejoin: boolean, configSet: ConfigSet): Promise<Verdict> {
     const wanted = settings.filter(([name]) => !isRejoin || !this.named.has(name));
     const changes = wanted.filter(([name, value]) => this.configured.get(name) !== value);
-    // These come first, so that a refusal changes nothing and no port opens before its password is in force.
+    // Apply durability and access settings first, so that a rejection changes nothing, and no port opens before its
+    // password is in effect.
     const critical = changes.filter(([name, value]) => this.isCritical(name, value));
     const reason = await this.apply(critical, configSet);
     if (reason !== null) return { refusal: `${notApplied(critical, reason)}. Close all processes to change that` };
     const others = changes.filter((change) => !critical.includes(change));
     const warnings: string[] = [];
-    // Settings such as maxmemory and maxmemory-policy should take effect together.
+    // Try the remaining settings in one CONFIG SET first, because settings such as maxmemory and maxmemory-policy
+    // should take effect together.
     await this.apply(
       others.filter(([name]) => whyFixed(name) === null),
       configSet,
@@ -82,7 +86,8 @@ export class SharedSettings {
       const failure = await this.apply([change], configSet);
       if (failure !== null) warnings.push(`${notApplied([change], failure)}. The server keeps its value`);
     }
-    // A value that was never in force could make the next start fail, as another number of shards would.
+    // Pass on only values that have been in effect. An untested value, such as a different number of shards, could make
+    // the next owner's startup fail.
     for (const [name, value] of wanted)
       if (isRejoin || (whyFixed(name) === null && this.configured.get(name) === value)) this.named.set(name, value);
     return { warnings };
@@ -94,7 +99,7 @@ export class SharedSettings {
     return PROTECTS_DATA.test(name) || PROTECTS_ACCESS.test(name);
   }
 
-  /** Applies all changes or none. Returns null, or the reason for none. */
+  /** Applies all changes atomically. Returns null on success, or the reason why none was applied. */
   private async apply(changes: ExplicitSettings, configSet: ConfigSet): Promise<string | null> {
     if (changes.length === 0) return null;
     const reason =
@@ -109,7 +114,10 @@ export class SharedSettings {
   }
 }
 
-/** Returns why no CONFIG SET can change this setting, or null. The name may come from a newer version. */
+/**
+ * Returns the reason why CONFIG SET cannot change this setting, or null if it can. The name may be unknown if it comes
+ * from a newer version.
+ */
 function whyFixed(name: SettingName): string | null {
   const setting = settingByName(name);
   if (setting === undefined) return `the owner's version of skein-server does not have ${name}`;

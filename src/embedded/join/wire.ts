@@ -1,4 +1,4 @@
-/** One `db` connection to one owner, as the program's thread sees it. */
+/** A single `db` connection to one owner, on the application's thread. */
 
 import { isGranted } from '../../../native-free-shm/system-room.ts';
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
@@ -8,18 +8,24 @@ import { FAREWELL } from './door-messages.ts';
 const PUSH = '>'.charCodeAt(0);
 
 export interface WireListener {
-  /** Gets a push. Returns false if that is a reply, as the confirmations of SUBSCRIBE are. */
+  /**
+   * Called for each RESP3 push. Returns false if the push should be treated as a reply, like the confirmations of
+   * SUBSCRIBE.
+   */
   onPush(push: Buffer): boolean;
-  /** Called after replies have arrived, the other side has closed, or a failed allocation has closed the wire. */
+  /** Called after replies have arrived, or after the connection was closed by the peer or by an allocation failure. */
   onChange(): void;
 }
 
-/** Queues the replies of a stream undecoded. It uses no promise, because a synchronous call may be waiting. */
+/**
+ * Splits a byte stream into replies, and queues them undecoded. It uses no promises, because a synchronous call may be
+ * blocking the thread.
+ */
 export class Wire {
-  /** The whole replies that nobody has taken yet. */
+  /** The complete replies that have not been consumed yet. */
   readonly replies: Buffer[] = [];
   isClosed = false;
-  /** True if the owner has said FAREWELL. */
+  /** True if the owner has sent GOAWAY. */
   wasDismissed = false;
   private readonly stream: ByteStream;
   private readonly listener: WireListener;
@@ -35,7 +41,7 @@ export class Wire {
     });
   }
 
-  /** The bytes must not change afterwards. */
+  /** Sends `bytes`. The buffer may be queued, so it must not be modified afterwards. */
   send(bytes: Buffer): void {
     this.stream.write(bytes);
   }

@@ -1,10 +1,11 @@
 /**
- * Sends a thread's writes to the master, and waits until they have come back through the replica's link.
+ * Forwards a thread's writes to the master, and waits until they have been replicated back to this replica. The meaning
+ * of an error depends on the stage that failed:
  *
- *   connect ──► send the write, then INFO replication ──► reply ──► wait until the link has applied that position ──► result
+ *   connect ──► send the write, then INFO replication ──► reply ──► wait until the replica has applied that offset ──► result
  *      │                          │                                          │
  *      ▼                          ▼                                          ▼
- *   it has not run          it may have run                       it has run; the error has its `result`
+ *   not executed            possibly executed                     executed; the error contains its `result`
  *
  * Invariant: a request is sent at most once.
  */
@@ -17,12 +18,12 @@ import { continues, type MasterPosition } from './master-position.ts';
 import type { ReplicaLag } from './replica-api.ts';
 import { afterTimeout, untilAborted } from './timeouts.ts';
 
-/** The bounds for the calls of one thread that have not ended. A single request may be larger. */
+/** The limits on the number and total size of one thread's pending calls. A single request may exceed MAX_BYTES. */
 export const MAX_CALLS = 100_000;
 export const MAX_BYTES = 64 * 2 ** 20;
-/** The bound for blocking commands and watches, which each take one of the master's connections. */
+/** The limit on concurrent blocking commands and watches, each of which needs a dedicated connection to the master. */
 export const MAX_OWN_CONNECTIONS = 256;
-/** The max number of such connections that are kept for the next blocking command or watch. */
+/** The maximum number of idle dedicated connections that are kept for later blocking commands and watches. */
 const MAX_IDLE = 4;
 
 export interface ForwardedRequest extends SentRequest {
@@ -30,23 +31,31 @@ export interface ForwardedRequest extends SentRequest {
   readonly blocks: boolean;
 }
 
-/** A connection, and the circumstances in which it was opened. */
+/**
+ * A connection, with the master address and the count of replication link connects (`ups`) at the time it was opened.
+ */
 interface Opened {
   readonly db: number;
   readonly master: string;
   readonly ups: number;
   readonly ready: Promise<MasterConnection>;
-  /** It is undefined while it connects, and null if that has failed. */
+  /** Undefined while connecting, and null if connecting failed. */
   connection?: MasterConnection | null;
 }
 
-/** One thread's connections to the master. Requests for a database share one, unless they block or bring a lease. */
+/**
+ * Manages one thread's connections to the master. Requests for the same database share a connection, unless they block
+ * or use a lease.
+ */
 export class Forwarder {
   private readonly link: LinkView;
   private readonly access: MasterAccess;
   private readonly shared = new Map<number, Opened>();
   private idle: Opened[] = [];
-  /** The requests of one turn of the event loop have the same position, and share the wait for it. */
+  /**
+   * The wait for each position to be replicated. Requests of the same event loop iteration share one position, and
+   * therefore one wait.
+   */
   private readonly arrivals = new WeakMap<Promise<MasterPosition>, Promise<void>>();
   private calls = 0;
   private bytes = 0;
@@ -60,7 +69,8 @@ export class Forwarder {
   // ---- calls
 
   /**
-   * Runs a request on the master, and resolves with its reply once its changes are here. `own` is a result of `lease`.
+   * Runs a request on the master, and resolves with its reply once this replica has applied its changes. `own` is an
+   * optional result of `lease`.
    */
   forward(request: ForwardedRequest, signal?: AbortSignal, own?: Lease): Promise<unknown> {
     const call = this.counted(request.bytes, async () => {
@@ -106,7 +116,8 @@ export class Forwarder {
   private async run(ready: Promise<MasterConnection>, request: ForwardedRequest, signal?: AbortSignal) {
     const connection = await this.opened(ready);
     signal?.throwIfAborted();
-    // The question is sent behind the request. It has a timeout, so it must not wait behind a command that blocks.
+    // The position query (INFO) is pipelined after the request. It has a timeout, so after a blocking command it is
+    // sent only once the reply has arrived.
     let position = request.blocks ? null : connection.position();
     position?.catch(reportedByTheRequest);
     let result: unknown;
@@ -114,7 +125,8 @@ export class Forwarder {
       result = await connection.send(request, request.blocks ? signal : undefined);
     } catch (error) {
       if (connection.isClosed) throw unknownOutcome(error as Error);
-      // After READONLY the answer shows the new role, and the next call goes to the new master.
+      // Wait for the position query before throwing. After READONLY it reveals the server's new role, so that the next
+      // call goes to the new master.
       await (position ?? connection.position()).catch(reportedByTheRequest);
       throw error;
     }
@@ -130,11 +142,11 @@ export class Forwarder {
 
   // ---- positions
 
-  /** Resolves when the writes before this answer of the master are here. */
+  /** Resolves when this replica has applied all writes up to the master position in `answer`. */
   private async arrival(answer: Promise<MasterPosition>): Promise<void> {
     const position = await answer;
-    // A replica that takes writes passes them on to nobody. A follower in a Raft group, which has no id, has passed
-    // them to its leader.
+    // The server has become a replica, and a writable replica does not propagate its own writes. A Raft follower, which
+    // reports no replication ID, is exempt because it forwards writes to its leader.
     if (position.follows !== null && position.id !== '') throw historyChanged();
     await this.reach(position, this.link.timeoutMs);
   }
@@ -145,13 +157,17 @@ export class Forwarder {
       const position = await connection.position().catch((error: Error) => {
         throw connectionError(this.link.checkedMaster(), error.message);
       });
-      // A server that has become a replica may lack the newest writes. The next connection goes to its master.
+      // A server that has become a replica may lack the newest writes, so retry. The next connection goes to its
+      // master.
       if (position.follows === null) return position;
     }
     throw skeinError('SKEIN_NOT_MASTER', 'The master has become a replica');
   }
 
-  /** Resolves when the copy has all that the master had at `first`. Offsets are compared only within one history. */
+  /**
+   * Resolves when this replica has applied everything that the master had at position `first`. Offsets are compared
+   * only within one replication ID.
+   */
   private async reach(first: MasterPosition, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const { link } = this;
     const endMs = realUptime() + timeoutMs;
@@ -166,7 +182,8 @@ export class Forwarder {
       const leftMs = Math.max(endMs - realUptime(), 1);
       if (!(await link.until(() => isReached() || mustAsk(), leftMs, signal))) throw this.behindError(timeoutMs);
       if (isReached()) return;
-      // Either the link is about to learn of a new history, or the target's has ended. The master knows which.
+      // The replication IDs differ. Either this replica has not seen the master's new ID yet, or the target's history
+      // was abandoned. Ask the master to find out which.
       askedAtUps = link.news.events.ups;
       const now = await this.askPosition();
       if (target.id !== '' && !continues(now, target)) throw historyChanged();
@@ -181,7 +198,7 @@ export class Forwarder {
 
   // ---- connections
 
-  /** Returns a connection that nobody else uses. Throws SKEIN_QUEUE_FULL. */
+  /** Returns a dedicated connection. Throws SKEIN_QUEUE_FULL if MAX_OWN_CONNECTIONS are in use. */
   lease(db: number): Lease {
     if (this.ownConnections >= MAX_OWN_CONNECTIONS)
       throw queueFull(`${MAX_OWN_CONNECTIONS} blocking commands or watches`);
@@ -222,12 +239,12 @@ export class Forwarder {
   private isUsable({ master, ups, connection }: Opened): boolean {
     if (master !== this.link.master || connection === null) return false;
     if (connection === undefined) return true;
-    // After a new link the address may lead to another server. A busy connection stays, so that the writes keep their
-    // order.
+    // After the replication link has reconnected, the address may lead to a different server, so an idle connection is
+    // replaced. A busy connection is kept, to preserve the order of writes.
     return !connection.isClosed && connection.isMaster && (ups === this.link.news.events.ups || !connection.isIdle);
   }
 
-  /** Resolves with a connection that is open now. */
+  /** Awaits the connection, and throws if it has already closed or the server is no longer a replica. */
   private async opened(ready: Promise<MasterConnection>): Promise<MasterConnection> {
     try {
       const connection = await ready;
@@ -238,20 +255,20 @@ export class Forwarder {
     }
   }
 
-  /** Closes all connections, because the server has ended. */
+  /** Closes all connections. Call it when the server has stopped. */
   end(): void {
     for (const connection of this.access.connections) connection.close(new Error('the server has ended'));
   }
 }
 
-/** A connection of one caller's own. */
+/** A dedicated connection to the master for one caller. */
 export interface Lease {
   readonly ready: Promise<MasterConnection>;
   /** Must be called once. A connection with watched keys is not reusable. */
   release(isReusable: boolean): void;
 }
 
-/** Handles a rejection of which the caller learns by another promise. */
+/** Ignores a rejection that is reported to the caller through another promise. */
 function reportedByTheRequest(): void {}
 
 function queueFull(what: string): CodedError {
@@ -267,7 +284,10 @@ function historyChanged(): CodedError {
   return skeinError('SKEIN_HISTORY_CHANGED', 'The master has been replaced, and its last writes may be lost');
 }
 
-/** Returns the error for a write that the master has confirmed. It must not have the code of one that has not run. */
+/**
+ * Creates the error for a write that the master has confirmed, but that this replica has not applied. Its code must
+ * differ from the codes that mean "not executed".
+ */
 function afterWrite(cause: CodedError, result: unknown): CodedError {
   const code = cause.code === 'SKEIN_HISTORY_CHANGED' ? cause.code : 'SKEIN_REPLICA_BEHIND';
   const error = skeinError(code, `The write has run on the master, but is not here: ${cause.message}`, { cause });

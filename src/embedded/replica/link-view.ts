@@ -1,6 +1,6 @@
 /**
- * A replica's link as one thread of the program sees it: its state, and the waits for its progress. It only reads the
- * server's memory.
+ * One thread's view of the replication link: reports its state, and waits for its progress. It only reads the server's
+ * memory.
  */
 import { type SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import type { LinkNews } from '../../storage/backlog/link-news.ts';
@@ -12,7 +12,7 @@ import { connectionError } from './master-connection.ts';
 import type { ReplicaStatus } from './replica-api.ts';
 import { afterTimeout } from './timeouts.ts';
 
-/** All that a thread needs to use a replica. It has none of the data's memory. */
+/** The shared memory and timeout that a thread needs to use a replica. It does not reference the data's memory. */
 export interface ReplicaMemory {
   /** See LinkState. */
   readonly link: SharedArrayBuffer;
@@ -29,7 +29,10 @@ const LINK_NAMES: Readonly<Record<number, ReplicaStatus['link']>> = {
   [LINK.down]: 'down',
 };
 
-/** Needs no latch, so attached threads can have one, too. Call `end` when the server has ended. */
+/**
+ * Reads the replication link's state without any latch, so attached threads can also use it. Call `end` when the server
+ * has stopped.
+ */
 export class LinkView {
   readonly settings: SettingsStore;
   readonly news: LinkNews;
@@ -47,12 +50,12 @@ export class LinkView {
     this.clock = clock;
   }
 
-  /** `host port`, or '' if the server is a master now or has ended. */
+  /** The master's address as `host port`, or '' if this server has become a master or has stopped. */
   get master(): string {
     return this.hasEnded ? '' : this.settings.text('replicaof');
   }
 
-  /** Each synchronous read asks this. */
+  /** True if the replica holds a copy of the master's data. Every synchronous read checks this. */
   get hasData(): boolean {
     return (this.hasBeenUp ||= this.news.events.ups > 0) && !this.state.isDataDropped;
   }
@@ -84,13 +87,13 @@ export class LinkView {
     };
   }
 
-  /** Says for an error message what the link is doing. */
+  /** Describes the state of the link, for use in error messages. */
   describe(): string {
     const { name, lastError } = this;
     return `the link is ${name}${name === 'up' || lastError === null ? '' : ` (${lastError.message})`}`;
   }
 
-  /** Throws if the server has ended, or has no master any more. Returns the master. */
+  /** Returns the master's address. Throws if the server has stopped or is no longer a replica. */
   checkedMaster(): string {
     const { master } = this;
     if (this.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
@@ -99,8 +102,8 @@ export class LinkView {
   }
 
   /**
-   * Resolves when `isDone` returns true, or with false after `ms`. It asks whenever the link has made progress. Rejects
-   * like `checkedMaster`.
+   * Resolves with true when `isDone` returns true, or with false after `ms`. `isDone` is re-evaluated whenever the link
+   * makes progress. Rejects like `checkedMaster`.
    */
   async until(isDone: () => boolean, ms: number, signal?: AbortSignal): Promise<boolean> {
     if (isDone()) return true;
@@ -127,9 +130,9 @@ export class LinkView {
   }
 
   /**
-   * Resolves when the master's data is here. A master that denies access or cannot be reached is reported at once.
-   * Other failures, such as that of a master that still loads its data, are tried again until the timeout, and at least
-   * once: a very large key needs a second sync. A sync that makes progress may take any time.
+   * Resolves when the initial sync is complete. Rejects immediately if the master denies access or is unreachable.
+   * Other failures, such as a master that is still loading, are retried until the timeout, and at least once, because a
+   * very large key requires a second sync. A sync that makes progress has no time limit.
    */
   async firstSync(): Promise<void> {
     const { news, timeoutMs } = this;
@@ -143,15 +146,15 @@ export class LinkView {
     };
     for (let inputMs = 0; !(await this.until(isDecided, timeoutMs)); inputMs = this.state.stats().inputMs) {
       isRetrying = false;
-      // During a sync the link notices a silent master itself (repl-timeout), and the load of what has come needs no
-      // input.
+      // Do not time out during a sync. The link detects an unresponsive master itself (repl-timeout), and no input
+      // arrives while the received data is being loaded.
       if (this.name !== 'syncing' && this.state.stats().inputMs === inputMs)
         throw this.lastError ?? connectionError(this.master, `it has not answered for ${timeoutMs} ms`);
     }
     if (!this.hasData) throw this.lastError;
   }
 
-  /** Ends all waits of this thread, because the server has ended. */
+  /** Aborts all waits of this thread. Call it when the server has stopped. */
   end(): void {
     this.hasEnded = true;
     this.news.wake();

@@ -1,7 +1,7 @@
 /**
- * A client's connection to the master, with the replica's credentials and TLS settings.
+ * A client connection to the master, using the replica's credentials and TLS settings.
  *
- * Invariant: nothing of the program is sent before the server has accepted the login and the database, and has said
+ * Invariant: no application request is sent until authentication and SELECT have succeeded, and the server has reported
  * that it is a master.
  */
 import type net from 'node:net';
@@ -14,16 +14,16 @@ import { type CodedError, skeinError } from '../errors.ts';
 import { type MasterPosition, positionOfInfo } from './master-position.ts';
 import { afterTimeout } from './timeouts.ts';
 
-/** The max number of replicas between this one and the master. */
+/** The maximum number of intermediate replicas between this replica and the master. */
 const MAX_HOPS = 3;
 const KEEP_ALIVE_MS = 5000;
-/** The replies by which a server refuses a login or a right. */
+/** Matches the error replies for failed authentication or missing permissions. */
 const DENIAL = /\b(NOAUTH|WRONGPASS|NOPERM|DENIED|Unable to AUTH)\b/;
 
 export interface MasterAccess {
   readonly settings: SettingsStore;
   readonly timeoutMs: number;
-  /** Has each connection until it closes. */
+  /** The open connections. Each connection adds itself, and removes itself when it closes. */
   readonly connections: Set<MasterConnection>;
 }
 
@@ -44,8 +44,8 @@ export async function connectToMaster(access: MasterAccess, first: string, db: n
   let followedId = '';
   for (let address = first, hops = 0; hops <= MAX_HOPS && !address.startsWith('? '); hops++) {
     const { connection, position } = await connectTo(access, address, db);
-    // The replica's address for its master, such as 127.0.0.1, may lead to another server from here. A follower in a
-    // Raft group has no id.
+    // Verify the replication ID, because the address that a replica reports for its master, such as 127.0.0.1, may
+    // reach a different server from this host. A Raft follower reports no ID.
     const isStranger = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
     if (position.follows === null && !isStranger) return connection;
     connection.close();
@@ -68,15 +68,17 @@ async function connectTo(access: MasterAccess, address: string, db: number) {
   }
 }
 
-/** Begins to connect in its constructor, to an address of the form `host port`. It serves one database. */
+/**
+ * A connection to one database of the master. The constructor starts connecting to an address of the form `host port`.
+ */
 export class MasterConnection {
-  /** True if the server was a master at its last answer. */
+  /** True if the server reported the master role in its last INFO reply. */
   isMaster = false;
   private readonly socket: net.Socket;
   private readonly connection: DbConnection;
   private readonly timeoutMs: number;
   private readonly info = new Request();
-  /** The question that follows the requests of this turn of the event loop. */
+  /** The pending position query, which is sent after the requests of the current event loop iteration. */
   private nextPosition: Promise<MasterPosition> | null = null;
   private unanswered = 0;
   private isRetired = false;
@@ -103,7 +105,8 @@ export class MasterConnection {
   }
 
   /**
-   * Resolves with the reply. If it rejects and `isClosed` is true, no reply has come. An abort closes the connection.
+   * Sends a request, and resolves with its reply. If it rejects and `isClosed` is true, no reply was received. Aborting
+   * `signal` closes the connection.
    */
   send(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (this.unanswered++ === 0) this.socket.ref();
@@ -116,8 +119,9 @@ export class MasterConnection {
   }
 
   /**
-   * Asks for the master's position behind all requests of this turn of the event loop, which then share one write and
-   * one answer. If that answer does not come in time, the connection is closed, and so these requests fail, too.
+   * Queries the master's replication position after all requests of the current event loop iteration. These requests
+   * share one socket write and one INFO reply. If that reply times out, the connection is closed, which also fails
+   * these requests.
    */
   position(): Promise<MasterPosition> {
     if (this.nextPosition !== null) return this.nextPosition;
@@ -142,7 +146,7 @@ export class MasterConnection {
     if (this.isIdle && this.nextPosition === null) this.close();
   }
 
-  /** Requests without a reply reject with `error`. */
+  /** Closes the connection. Unanswered requests reject with `error`. */
   close(error: Error = new Error('the connection was closed')): void {
     this.connection.end(error);
   }

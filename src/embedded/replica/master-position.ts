@@ -1,10 +1,10 @@
-/** Where a master is in its history, by INFO replication. */
+/** A master's position in its replication history, as reported by INFO replication. */
 
 export interface MasterPosition {
-  /** The replication id. It is '' if the server records no stream, so that its offset means nothing. */
+  /** The replication ID, or '' if the server has no replication backlog, in which case its offset is meaningless. */
   readonly id: string;
   readonly offset: number;
-  /** The history that this one continues, and the offset up to which they are the same. */
+  /** The previous replication ID (`master_replid2`), and the offset up to which both histories are identical. */
   readonly previousId: string;
   readonly previousOffset: number;
   /** If the server is a replica or a follower in a Raft group: its master, as `host port`. Otherwise null. */
@@ -24,7 +24,7 @@ export function positionOfInfo(info: string): MasterPosition {
     id: field('repl_backlog_active') === '1' ? field('master_replid') : '',
     offset: Number(field('master_repl_offset')),
     previousId: field('master_replid2'),
-    // The field names the first byte that differs, counted from 1.
+    // `second_repl_offset` is the 1-based position of the first byte that differs.
     previousOffset: Number(field('second_repl_offset')) - 1,
     follows: field('role') === 'master' ? null : `${field('master_host')} ${field('master_port')}`,
   };

@@ -11,9 +11,9 @@ const PASSWORD_SETTING = /^(master|primary)auth(-file)?$/i;
 
 /** The defaults of an embedded replica that differ from those of other servers. */
 const DEFAULTS: ServerSettings = {
-  // A sync needs no file, and the old copy stays until the new one is complete.
+  // With swapdb, a full sync needs no file, and the old data remains until the new data is completely loaded.
   'repl-diskless-load': 'swapdb',
-  // Sentinel must neither promote a part of an application nor send clients to it.
+  // Sentinel must neither promote a replica that is embedded in an application, nor direct clients to it.
   'replica-priority': 0,
   'replica-announced': false,
 };
@@ -24,7 +24,10 @@ export interface ReplicaPlan {
   readonly timeoutMs: number;
 }
 
-/** Returns null if the options name no master. Throws SKEIN_INVALID_OPTION. */
+/**
+ * Validates the replica options, and returns the resulting settings and timeout. Returns null if no master is
+ * configured. Throws SKEIN_INVALID_OPTION.
+ */
 export function replicaPlanOf(given: ServerSettings, options: ReplicaOptions | undefined): ReplicaPlan | null {
   const master = [given.replicaof ?? []].flat().at(-1);
   if (master === undefined || /^no one$/i.test(master)) {
@@ -37,7 +40,8 @@ export function replicaPlanOf(given: ServerSettings, options: ReplicaOptions | u
   if (!isTimeout(timeout)) throw invalid(`The option replica.timeout must be between 1 and ${MAX_TIMEOUT_MS} ms`);
   const defined = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const settings = { ...DEFAULTS, ...defined, ...(!HOST_AND_PORT.test(master) && urlSettings(master)) };
-  // A port would give every program on the machine the protected data, and by CONFIG GET the password.
+  // If the master requires a password, open no port by default. A port would expose the protected data to every local
+  // process, and the password through CONFIG GET.
   if (Object.keys(settings).some((name) => PASSWORD_SETTING.test(name))) settings.port ??= false;
   return { settings, timeoutMs: timeout };
 }
@@ -47,7 +51,10 @@ export function isTimeout(ms: unknown): boolean {
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_TIMEOUT_MS;
 }
 
-/** The errors do not quote the URL, because it may have a password. */
+/**
+ * Converts a `redis://` or `rediss://` URL into settings. Errors do not quote the URL, because it may contain a
+ * password.
+ */
 function urlSettings(text: string): ServerSettings {
   const url = URL.parse(text);
   if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '')

@@ -1,4 +1,4 @@
-/** Decides where the requests of a replica's `Db` run: reads on the copy, and writes on the master. */
+/** Routes the requests of a replica's `Db`: reads to the local copy, and writes to the master. */
 import type { Command } from '../../engine/api/command.ts';
 import { commandsOf, mayBlock, mustWait } from '../db/command-forms.ts';
 import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
@@ -8,19 +8,19 @@ import type { ForwardedRequest, Forwarder, Lease } from './forwarder.ts';
 import type { LinkView } from './link-view.ts';
 
 /**
- * EVALSHA runs on the master and EVALSHA_RO on the copy, and masters do not replicate their scripts. So these run on
- * both.
+ * Commands that run on both servers. EVALSHA runs on the master and EVALSHA_RO locally, and masters do not replicate
+ * their script cache.
  */
 const ON_BOTH = new Set(['script|load', 'script|flush']);
 /**
- * These change no key, but on the copy a message would reach only its own subscribers, and the scripts are not those of
- * EVALSHA.
+ * Commands that run on the master although they modify no key. A message published locally would reach only local
+ * subscribers, and the local script cache is not the cache that EVALSHA uses.
  */
 const ON_MASTER = new Set(['publish', 'spublish', 'script|exists', ...ON_BOTH]);
 
 /**
- * Wraps the local runner. A synchronous call that is for the master throws SKEIN_MUST_WAIT. Without a master, all
- * requests run locally.
+ * Wraps the local runner. A synchronous call that must go to the master throws SKEIN_MUST_WAIT. If the server no longer
+ * has a master, all requests run locally.
  */
 export class ReplicaRunner implements CommandRunner {
   private readonly local: CommandRunner;
@@ -37,12 +37,15 @@ export class ReplicaRunner implements CommandRunner {
     if (isForMaster(request) && this.link.master !== '') throw mustWait('a replica sends it to its master');
     this.checkData(request.command);
     const result = this.local.run(request);
-    // The server's thread may have dropped the data meanwhile.
+    // Check again, because the server's thread may have discarded the data during the read.
     if (!request.writes) this.checkData(request.command);
     return result;
   }
 
-  /** A transaction reads the copy at one moment. It cannot span the link to the master, so it cannot write. */
+  /**
+   * Runs a read-only transaction on a consistent view of the local copy. It cannot write, because a transaction cannot
+   * span the link to the master.
+   */
   transaction(timeoutMs: number, body: RunBody): void {
     this.checkData(null);
     this.local.transaction(timeoutMs, (run) =>
@@ -68,16 +71,19 @@ export class ReplicaRunner implements CommandRunner {
   }
 
   /**
-   * Subscriptions are local, because the master's messages come through the link. WATCH and its transaction run on the
-   * master. Like a write, WATCH resolves when the copy has caught up, so a value that is read after it is either
-   * current or makes the transaction fail.
+   * Subscriptions are local, because the master's messages arrive in the replication stream. WATCH and its transaction
+   * run on the master. Like a write, WATCH resolves only when the replica has caught up, so a value read afterwards is
+   * either current or causes the transaction to fail.
    */
   lease(db: number): LeasedConnection {
     if (this.link.master === '') return this.local.lease(db);
     let listening: LeasedConnection | null = null;
     let watching: Lease | null = null;
     let isClosed = false;
-    /** True while the last request is a transaction that has its reply. EXEC ends all watches. */
+    /**
+     * True if the last request was a transaction and has been answered. EXEC clears all watches, so the connection can
+     * then be reused.
+     */
     let isReusable = false;
     let unanswered = 0;
     return {
@@ -99,7 +105,10 @@ export class ReplicaRunner implements CommandRunner {
     };
   }
 
-  /** Throws instead of an answer from a copy that is still empty. `command` is null for a transaction. */
+  /**
+   * Throws SKEIN_NOT_SYNCED if the command would read from a replica that has no data yet. `command` is null for a
+   * transaction.
+   */
   private checkData(command: Command | null): void {
     const { link } = this;
     if (link.hasData || link.master === '' || (command !== null && !command.usesData)) return;
@@ -117,7 +126,7 @@ function needsMaster(command: Command | null): boolean {
   return command !== null && ON_MASTER.has(command.fullName);
 }
 
-/** The request itself is used again before the connection is ready. */
+/** Copies a request for forwarding, because the caller reuses the original before the connection is ready. */
 function copyOf(request: Request): ForwardedRequest {
   const { db, frames, wantsBuffers, end } = request;
   const bytes = request.copyBytes();

@@ -1,6 +1,6 @@
 /**
- * `server.replica`, and all that the rest of src/embedded knows of replicas. Each thread that uses the server has an
- * object of its own.
+ * Implements `server.replica`, and is the interface through which the rest of src/embedded uses replicas. Each thread
+ * that uses the server has its own Replica object.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { CommandRunner } from '../db/command-runner.ts';
@@ -13,14 +13,17 @@ import type { CatchUpOptions, ReplicaLag, ReplicaStatus, SkeinReplica } from './
 import { isTimeout } from './replica-options.ts';
 import { ReplicaRunner } from './replica-runner.ts';
 
-/** Returns the runner for the `Db` of a server. A server that is no replica pays nothing. */
+/**
+ * Returns the runner for a server's `Db`. For a server that is not a replica it returns `local` itself, which adds no
+ * overhead.
+ */
 export function runnerFor(replica: Replica | null, local: CommandRunner): CommandRunner {
   return replica?.around(local) ?? local;
 }
 
 /**
- * Returns the replica of a server in another thread, or null if `memory` is null. `lifeline` closes when the server
- * ends.
+ * Creates the Replica for a server on another thread, or returns null if `memory` is null. `lifeline` closes when the
+ * server stops.
  */
 export function attachedReplica(
   memory: ReplicaMemory | null,
@@ -34,22 +37,22 @@ export function attachedReplica(
 }
 
 /**
- * Resolves when a server has its master's data, or has no master. Otherwise it closes the server, and rejects with the
- * reason.
+ * Resolves when the server has completed its initial sync, or immediately if it is not a replica. If the sync fails,
+ * closes the server and rejects with the reason.
  */
 export async function awaitFirstSync(server: SkeinServer): Promise<void> {
   try {
     if (server.replica instanceof Replica) await server.replica.firstSync();
   } catch (error) {
     await server.close();
-    // If the server has failed by itself, this rejects with the cause.
+    // If the server itself failed, `closed` rejects with that cause instead.
     await server.closed;
     throw error;
   }
 }
 
 type EventName = 'up' | 'down' | 'failure';
-/** Only `failure` has an error. */
+/** Only the `failure` event passes an error. */
 type Listener = (error: CodedError) => void;
 
 /**
@@ -93,12 +96,12 @@ export class Replica implements SkeinReplica {
     return this.#link.firstSync();
   }
 
-  /** Returns a runner that reads by `local`, and writes to the master. */
+  /** Returns a runner that reads through `local`, and forwards writes to the master. */
   around(local: CommandRunner): CommandRunner {
     return new ReplicaRunner(local, this.#link, this.#master);
   }
 
-  /** Must be called when the server has ended. */
+  /** Must be called when the server has stopped. */
   readonly end = (): void => {
     this.#link.end();
     this.#master.end();
@@ -122,7 +125,7 @@ export class Replica implements SkeinReplica {
       version = news.version;
       const { events } = news;
       const isUp = link.name === 'up';
-      // The link may have gone and come back since the last look.
+      // The link may have disconnected and reconnected since the last check.
       const isNew = events.ups !== before.ups;
       const hasStopped = events.applyError !== '' && before.applyError === '';
       if (events.failures !== before.failures || hasStopped) this.#emitAlone('failure', link.lastError);
@@ -133,7 +136,10 @@ export class Replica implements SkeinReplica {
     }
   }
 
-  /** The exception of a listener goes to the program, and does not end the events. */
+  /**
+   * Calls each listener in its own microtask. An exception becomes an unhandled rejection of the application, and does
+   * not stop later events.
+   */
   #emitAlone(event: EventName, error?: CodedError | null): void {
     for (const one of this.#listeners) if (one.event === event) void Promise.resolve(error!).then(one.listener);
     this.#listeners = this.#listeners.filter((one) => one.event !== event || !one.isOnce);

@@ -1,10 +1,11 @@
-/** Timeouts in real time. They do not follow `server.clock`, because the master does not. */
+/** Timeouts in real time. They ignore `server.clock`, because the master is not affected by it. */
 import { clearTimeout, setImmediate, setTimeout } from '../../env/real-time.ts';
 
 /** Calls `run` after `ms`, unless the returned function is called first. The timer keeps the thread alive. */
 export function afterTimeout(ms: number, run: () => void): () => void {
   let isCancelled = false;
-  // If the program has blocked its event loop, the awaited input may be there. It is read before the immediate runs.
+  // If the application blocked the event loop, the awaited input may already have arrived. setImmediate lets the poll
+  // phase read it before the timeout is reported.
   const timer = setTimeout(() => setImmediate(() => isCancelled || run()), ms);
   return () => {
     isCancelled = true;
@@ -12,7 +13,10 @@ export function afterTimeout(ms: number, run: () => void): () => void {
   };
 }
 
-/** Settles like `work`, or rejects with the signal's reason as soon as it aborts. The work goes on. */
+/**
+ * Settles like `work`, or rejects with the signal's reason as soon as the signal aborts. `work` itself is not
+ * cancelled.
+ */
 export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {

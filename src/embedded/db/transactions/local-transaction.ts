@@ -17,13 +17,13 @@ export interface LocalTransactionDeps {
   readonly host: EmbeddedHost;
   /** Returns the command of a request if its name need not be looked up, and otherwise null. */
   knownCommand(command: Command | null): Command | null;
-  /** Ends the server after an internal error, and returns the error for the caller. */
+  /** Stops the server after an internal error, and returns the error to throw to the caller. */
   fail(error: unknown): Error;
 }
 
 /**
- * Connects the program's function to the engine. The function runs inside EXEC and cannot be interrupted, so the
- * deadline is checked at each call and before the commit.
+ * Runs the application's transaction callback as the engine's TransactionBody. The callback runs inside EXEC and cannot
+ * be interrupted, so the deadline is checked at each call and before the commit.
  */
 export class LocalTransaction {
   private readonly deps: LocalTransactionDeps;
@@ -42,7 +42,7 @@ export class LocalTransaction {
   readonly run: TransactionBody = (open) => {
     this.deadlineMs = realUptime() + this.timeoutMs;
     const commits = this.body((request) => this.call(open, request));
-    // The program may have caught the error of a failed server, whose half-changed shards must not commit.
+    // The callback may have caught and ignored a server failure. The half-modified shards must not be committed.
     if (this.deps.host.hasEnded) throw serverClosed();
     if (commits) this.checkAbort(open);
     return commits;

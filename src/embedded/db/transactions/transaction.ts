@@ -1,6 +1,6 @@
 /**
- * `db.transaction(body)`, above the runners: validates the call, sends the body's commands to the open transaction,
- * and decides between commit and rollback.
+ * The runner-independent part of `db.transaction(body)`: validates the call, routes the body's commands to the open
+ * transaction, and decides between commit and rollback.
  *
  * Invariant 1: the body runs at most once.
  * Invariant 2: `transaction()` returns only if the transaction has committed.
@@ -13,7 +13,8 @@ import { checkStack } from '../stack-check.ts';
 import type { View } from '../view.ts';
 
 /**
- * It is below the default of `ownerTimeout`, so that one slow transaction does not fail the calls of other processes.
+ * Lower than the default `ownerTimeout`, so that one slow transaction does not make the calls of other processes time
+ * out.
  */
 const DEFAULT_TIMEOUT_MS = 4000;
 const EMPTY_REQUEST = new Request();
@@ -32,7 +33,9 @@ export function timeoutReason(timeoutMs: number): string {
 
 /** Runs the synchronous calls of a `Db` while a transaction is open. */
 export class ActiveTransaction {
-  /** What a nested transaction has thrown. There are no savepoints, so the outermost transaction cannot commit then. */
+  /**
+   * Set if a nested transaction has thrown. There are no savepoints, so the outermost transaction must then roll back.
+   */
   nestedFailure: { cause: unknown } | null = null;
   private runRequest: RunRequest | null;
 
@@ -68,7 +71,8 @@ export function runTransaction(view: View, body: unknown, options: unknown, dbOf
   const { scope } = view;
   if (typeof body !== 'function' || isAsyncFunction(body) || isGeneratorFunction(body)) throw notSynchronous();
   const timeoutMs = timeoutOf(options);
-  // The argument has a scope of its own, so that it still refers to the transaction after the end, and throws.
+  // Give the callback's argument its own scope, so that it still refers to this transaction after the transaction has
+  // ended, and throws if it is used then.
   const runBody = (transaction: ActiveTransaction): Outcome =>
     outcomeOf(() => body(dbOf({ ...view, scope: { ...scope, transaction } })));
   if (scope.transaction !== null) return runNested(scope.transaction, runBody);
@@ -90,7 +94,8 @@ export function runTransaction(view: View, body: unknown, options: unknown, dbOf
       return 'value' in outcome;
     });
   } catch (error) {
-    // Nothing is written in either case, and the body's own error is the more specific one.
+    // If the body threw, report the body's error instead of the runner's. It is more specific, and nothing was written
+    // in either case.
     if (outcome === null || 'value' in outcome) throw error;
   }
   return outcome!;

@@ -1,6 +1,6 @@
 /**
- * The errors for arguments that do not fit a method. Each shows the right call, because the usual cause is a calling
- * convention of ioredis or node-redis. All have the code SKEIN_INVALID_ARGUMENT.
+ * The errors for arguments that do not match a method's signature. Each error shows the correct usage, because the
+ * usual cause is a calling convention from ioredis or node-redis. All have the code SKEIN_INVALID_ARGUMENT.
  */
 import { skeinError } from '../../errors.ts';
 import { isOpenBlock, nameInPair, type Option, type Parameter, propertyOf, type Signature } from '../signature.ts';
@@ -10,7 +10,7 @@ export function usageError(method: string, problem: string, usage: string): Erro
   return skeinError('SKEIN_INVALID_ARGUMENT', `${method}() ${problem}. Usage: ${usage}`);
 }
 
-/** Throws if a method that is not generated from a command got the arguments `surplus` after its last parameter. */
+/** Throws if a handwritten method, such as `multi`, received extra arguments (`surplus`) after its last parameter. */
 export function refuseSurplus(surplus: readonly unknown[], method: string, usage: string): void {
   if (surplus.some((value) => value !== undefined)) throw usageError(method, surplusProblem(surplus), usage);
 }

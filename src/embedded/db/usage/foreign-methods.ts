@@ -9,7 +9,9 @@ import { needsConnection } from '../command-forms.ts';
 import type { Signature } from '../signature.ts';
 import { usageOf } from './argument-errors.ts';
 
-/** The equivalents of methods that are not commands, or whose command `call` refuses. The keys are in lower case. */
+/**
+ * Maps lower-case method names to their equivalents, for methods that are not commands or whose command `call` rejects.
+ */
 const EQUIVALENTS = new Map([
   ['pipeline', 'db.multi()'],
   ['select', 'const other = db.withDatabase(1), which leaves db unchanged'],
@@ -31,12 +33,13 @@ const EQUIVALENTS = new Map([
 ]);
 /** node-redis groups the commands of modules: `client.json.get`. */
 const NAMESPACES = ['json', 'ft', 'bf'];
-/** node-redis has a method for each form of a reply: `zRangeWithScores`, `sPopCount`. */
+/** Matches the suffixes of node-redis's per-reply-type method variants, such as `zRangeWithScores` and `sPopCount`. */
 const REPLY_SUFFIX = /(count)?(with(scores?|values)?|novalues|justid)?$/;
 
 /**
- * Adds the errors to the class with this prototype. A proxy at the end of the prototype chain provides them, so a
- * lookup of an existing method never reaches it. Names without an equivalent stay undefined, in particular `then`.
+ * Makes ioredis and node-redis method names throw a helpful error on objects with this prototype. A Proxy at the end of
+ * the prototype chain provides the throwing methods, so lookups of existing methods never reach it. Names without an
+ * equivalent remain undefined, in particular `then`.
  */
 export function explainForeignMethods(prototype: object, signatures: readonly Signature[]): void {
   const parent = Object.getPrototypeOf(prototype);
@@ -50,7 +53,7 @@ export function explainForeignMethods(prototype: object, signatures: readonly Si
   Object.setPrototypeOf(prototype, fallback(lookUp));
 }
 
-/** Returns an object that has the members of Object.prototype, and asks `lookUp` for all other names. */
+/** Returns a Proxy that has the members of Object.prototype, and resolves all other names with `lookUp`. */
 function fallback(lookUp: (name: string) => unknown): object {
   const get = (target: object, name: string | symbol, receiver: object): unknown =>
     typeof name === 'symbol' || name in target ? Reflect.get(target, name, receiver) : lookUp(name);
@@ -74,7 +77,9 @@ function equivalentOf(name: string, signatures: readonly Signature[]): string | 
   return EQUIVALENTS.get(lower) ?? commandEquivalent(lower);
 }
 
-/** Returns the use of `call` for a command without a method: `info`, `xgroup`, or `configSet` for CONFIG SET. */
+/**
+ * Returns the `db.call(…)` usage for a command without a method, such as `info`, `xgroup`, or `configSet` (CONFIG SET).
+ */
 function commandEquivalent(lower: string): string | undefined {
   const command = COMMANDS.byId.find(({ fullName }) => fullName.replace('|', '') === lower);
   if (command === undefined || (!command.isContainer && needsConnection(command))) return undefined;

@@ -1,18 +1,24 @@
-/** JSON between text and values, in such a way that no integer is rounded and nothing turns into something else. */
+/** Parses and serializes JSON without rounding large integers or silently converting unsupported values. */
 import { skeinError } from '../../errors.ts';
 
-/** TypeScript does not know these additions to JSON yet. */
+/** The JSON source text access API, which TypeScript's library types do not declare yet. */
 interface JsonWithSource {
   rawJSON(text: string): unknown;
   parse(text: string, revive: (name: string, value: unknown, context: { source?: string }) => unknown): unknown;
 }
 
 const json = JSON as unknown as JsonWithSource;
-/** Without this a text has no integer that a number would round, and is parsed several times as fast. */
+/**
+ * Matches a run of 16 digits. JSON without a match contains no unsafe integer, and can be parsed several times faster
+ * without a reviver.
+ */
 const LONG_INTEGER = /(?<![.\d])\d{16}/;
 const PLAIN_TAGS = new Set(['Object', 'Array', 'String', 'Number', 'Boolean'].map((name) => `[object ${name}]`));
 
-/** Returns the value of a JSON text in a string or Buffer, and null for null. Throws SyntaxError. */
+/**
+ * Parses JSON from a string or Buffer, returning unsafe integers as BigInts. Returns null for a null reply. Throws
+ * SyntaxError for invalid JSON.
+ */
 export function jsonValue(reply: unknown): unknown {
   const text = String(reply);
   if (!LONG_INTEGER.test(text)) return JSON.parse(text);
@@ -21,7 +27,7 @@ export function jsonValue(reply: unknown): unknown {
   );
 }
 
-/** Returns a value as JSON. Throws SKEIN_INVALID_ARGUMENT if it has something that JSON cannot express. */
+/** Serializes a value as JSON. Throws SKEIN_INVALID_ARGUMENT if it contains anything that JSON cannot represent. */
 export function jsonText(value: unknown): string {
   return JSON.stringify(value, exactly) ?? refuse(typeof value);
 }
@@ -30,10 +36,11 @@ function exactly(this: unknown, _: string, value: unknown): unknown {
   if (typeof value === 'bigint') return json.rawJSON(String(value));
   if (typeof value === 'number') {
     if (!Number.isFinite(value)) refuse(String(value));
-    // Written with all its digits, it would come back as a BigInt.
+    // Write a large number in exponential notation. In plain digits it would be read back as a BigInt.
     return Math.abs(value) > Number.MAX_SAFE_INTEGER ? json.rawJSON(value.toExponential()) : value;
   }
-  // An object is written without such a member, but an array would have null in its place.
+  // JSON.stringify omits undefined and functions in objects, but would turn them into null in arrays, so reject them
+  // there.
   if (Array.isArray(this) && (value === undefined || typeof value === 'function')) refuse(typeof value);
   if (typeof value !== 'object' || value === null) return value;
   const tag = Object.prototype.toString.call(value);

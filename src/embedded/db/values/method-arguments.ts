@@ -1,21 +1,27 @@
-/** Where the arguments of a method are not those that the command table describes for the words of its command. */
+/** Overrides for methods whose arguments differ from the argument metadata in the command table. */
 import type { Command } from '../../../engine/api/command.ts';
 import type { CommandDocArgument } from '../../../engine/api/spec/spec.ts';
 import { integer, option, text } from '../../../engine/api/spec-parts.ts';
 
 export interface MethodArgument extends CommandDocArgument {
   arguments?: MethodArgument[];
-  /** It is a value that is sent as JSON. Attributes are no string, and null stands for none. */
+  /**
+   * Set if the value is serialized as JSON. With 'attributes' (vector sets), a string is rejected, and null means no
+   * attributes.
+   */
   encoding?: 'json' | 'attributes';
-  /** Its name in an object that stands for its block, or as an option, if that is not the usual one. */
+  /** Overrides the argument's default name as an option, or as a property of the object that represents its block. */
   property?: string;
-  /** Its token stands between the token and the value of one of these options, which it follows in the list. */
+  /**
+   * The options that this token modifies. The token is inserted between such an option's keyword and value, as in
+   * `MAXLEN ~ 1000`, and must follow those options in the argument list.
+   */
   qualifies?: string[];
   /** The value that is sent if the call omits this option. */
   defaultValue?: number;
 }
 
-/** A command without a description of its arguments takes any words. */
+/** The fallback for a command without argument metadata: it accepts any arguments. */
 const ANY_WORDS: MethodArgument[] = [{ name: 'words', type: 'string', multiple: true, optional: true }];
 
 /** `{ maxlen: 1000, approximately: true }` is `MAXLEN ~ 1000`. */
@@ -26,18 +32,21 @@ const TRIM: MethodArgument[] = [
   option('LIMIT', integer('count')),
 ];
 
-/** What replaces the arguments that match `<command> <argument>`: other arguments, or some of their fields. */
+/**
+ * Overrides for the arguments that match `<command> <argument>`. An array replaces the argument, and an object
+ * overrides some of its fields.
+ */
 const CHANGES: [RegExp, MethodArgument[] | Partial<MethodArgument>][] = [
   [/^x(add|trim) trim$/, TRIM],
   [/^zadd member$/, { property: 'value' }],
-  // Redis calls these integers or strings, but they may be scores.
+  // Redis declares these arguments as integers or strings, but they can be floating-point scores.
   [/^(zincrby increment|z(union|inter)(store)? weight|zrange (start|stop)|zrangestore (min|max))$/, { type: 'double' }],
   [/^json\.\S+ value$/, { encoding: 'json' }],
-  // A value has no layout.
+  // Remove the formatting options, which are meaningless because the method returns a parsed value.
   [/^json\.get (indent|newline|space)$/, []],
   // node-redis sends DIALECT 2 by default, so a query returns the same results through both.
   [/^ft\.(search|aggregate) dialect$/, { defaultValue: 2 }],
-  // All scores are named by the same word.
+  // Both scores use the same keyword in the command, so they need distinct option names.
   [/^ft\.hybrid text-score$/, { property: 'textScoreAs' }],
   [/^ft\.hybrid vector-score$/, { property: 'vectorScoreAs' }],
   [/^v(add|setattr) attributes$/, { encoding: 'attributes' }],

@@ -1,7 +1,7 @@
 /**
- * The result of each method: its type, from which db-commands.ts and the reference are made, and the shape that makes
- * it from the reply. The rule is that ordered results are arrays, and that the matching write accepts what a read
- * returns.
+ * Defines the result of each method: its TypeScript type, from which db-commands.ts and the reference are generated,
+ * and the Shape function that converts the reply. By convention, ordered results are arrays, and the result of a read
+ * is accepted by the corresponding write.
  */
 import { jsonValue } from './json-values.ts';
 import {
@@ -33,20 +33,20 @@ import {
 
 export interface MethodResult {
   /**
-   * When the result has this type: if the option or the parameter with this name is given, with `bigint` if the last
-   * parameter is a BigInt, and with `otherwise` always.
+   * When this result applies: the name of an option or parameter that must be given, `bigint` if the last parameter
+   * must be a BigInt, or `otherwise` for the fallback.
    */
   readonly condition: string;
-  /** In TypeScript, with the names of value-types.ts. `T` is the type of a document, which the caller may name. */
+  /** The TypeScript type, using the names in value-types.ts. `T` is a document type that the caller may specify. */
   readonly type: string;
   readonly shape: Shape;
-  /** True if its strings are always Buffers, because they are never text. */
+  /** True if the result's strings are always returned as Buffers, because they are binary data. */
   readonly isBinary: boolean;
 }
 
-/** A type alone has the shape `exact`. */
+/** A result type and its Shape. A type without a Shape uses `exact`. */
 type Typed = string | [type: string, shape: Shape];
-/** A result that depends on the arguments has a type for each condition, in the order of their precedence. */
+/** A single result type, or a map from condition to result type, in order of precedence. */
 type Entry = Typed | Readonly<Record<string, Typed>>;
 
 const TEXT = 'S | null';
@@ -70,10 +70,10 @@ const claimed = (type: string, messages: Shape): Typed => [
 ];
 const fieldAndValue = (field: unknown, value: unknown): unknown => ({ field, value });
 const number = (reply: unknown): number => Number(String(reply));
-/** Returns the shape that only gives names to the elements of an array. */
+/** Returns a Shape that converts an array into an object with these property names, leaving the elements unchanged. */
 const withNames = (...names: string[]): Shape => named(Object.fromEntries(names.map((name) => [name, unchanged])));
 
-/** Each result, with the full names of the commands that have it. */
+/** Pairs of a result and the space-separated full names of the commands that return it. */
 const PLAIN_RESULTS: [Entry, string][] = [
   [OK, 'setex psetex mset hmset lset ltrim rename restore pfmerge flushdb flushall swapdb xcfgset xidmprecord xsetid'],
   [OK, 'xgroup|create xgroup|setid script|flush function|restore function|flush function|delete trimslots'],
@@ -175,7 +175,9 @@ const STREAM_RESULTS: [Entry, string][] = [
   [{ full: streamFacts('entries: StreamEntry<S>[]'), otherwise: streamFacts(STREAM_ENDS) }, 'xinfo|stream'],
 ];
 
-/** A path with `$` gives an array, and a legacy path one value. */
+/**
+ * The result type of a JSON command: a JSONPath (`$…`) returns an array of matches, and a legacy path a single value.
+ */
 const matches = (type: string): string => `${type} | null | (${type} | null)[]`;
 const toggled = (reply: unknown): boolean => reply === 1 || String(reply) === 'true';
 
@@ -274,7 +276,9 @@ export function methodResults(): ReadonlyMap<string, readonly MethodResult[]> {
   ));
 }
 
-/** Returns the results of a command's method. One that is not in the table returns its reply. */
+/**
+ * Returns the possible results of a command's method. A command that is not in the table returns its reply unconverted.
+ */
 export function resultsOf(fullName: string): readonly MethodResult[] {
   return methodResults().get(fullName) ?? listOf(ANY);
 }

@@ -1,12 +1,12 @@
 /**
- * Turns replies (reply-values.ts) into the results of methods. The names are those of node-redis. Strings may be
- * Buffers, also where `wantsBuffers` is false: a transaction has one kind of strings for all its replies.
+ * Converts decoded replies (reply-values.ts) into method results. Property names follow node-redis. Strings may be
+ * Buffers even if `wantsBuffers` is false, because all replies of a transaction are decoded with the same string type.
  */
 import { skeinError } from '../../errors.ts';
 import { doubleOf, entriesOf } from '../reply-values.ts';
 import { jsonValue } from './json-values.ts';
 
-/** It may use parts of the reply for the result, and change them. */
+/** Converts a decoded reply into a method result. It may modify the reply, and reuse parts of it in the result. */
 export type Shape = (reply: never, wantsBuffers: boolean) => unknown;
 type Fields = Record<string, unknown>;
 
@@ -21,7 +21,10 @@ export const each =
   (reply: never[], wantsBuffers) =>
     reply.map((one) => shape(one, wantsBuffers));
 
-/** Returns the shape that gives the elements of an array these names. Missing elements are left out. */
+/**
+ * Returns a Shape that converts an array into an object with the property names and shapes in `parts`. Properties for
+ * missing elements are omitted.
+ */
 export function named(parts: Readonly<Record<string, Shape>>): Shape {
   const names = Object.keys(parts);
   const shapes = Object.values(parts);
@@ -32,7 +35,9 @@ export function named(parts: Readonly<Record<string, Shape>>): Shape {
   };
 }
 
-/** Leaves the reply as it is. Throws SKEIN_OUT_OF_RANGE if it is an integer that a number would round. */
+/**
+ * Returns the reply unchanged. Throws SKEIN_OUT_OF_RANGE if it is a BigInt, which a number cannot represent exactly.
+ */
 export function exact(reply: unknown): unknown {
   if (typeof reply === 'bigint') throw tooLarge(reply);
   return reply;
@@ -56,14 +61,17 @@ export function pairs(pairOf: (name: unknown, value: unknown) => unknown): (repl
 }
 
 export const tuples = pairs((name, value) => [name, value]);
-/** Makes an object of an array in which names and values alternate. */
+/** Converts an array of alternating names and values into an object. */
 export const record = (reply: unknown[]): Fields => Object.fromEntries(tuples(reply) as [string, unknown][]);
 
 export const scored = ([value, score]: unknown[]): unknown => ({ value, score });
 export const scannedScores = pairs((value, score) => ({ value, score: doubleOf(String(score)) }));
 export const coordinates = ([longitude, latitude]: unknown[]): unknown => ({ longitude, latitude });
 
-/** Each detail of a place has a type of its own, so the options need not be known. */
+/**
+ * Converts one geo search result. The coordinates, hash and distance have distinct types, so they can be identified
+ * without the command's options.
+ */
 export function place([member, ...details]: unknown[]): unknown {
   const result: Fields = { member };
   for (const detail of details) {
@@ -82,7 +90,7 @@ const streamEntry = named({
 });
 export const streamEntries = each(streamEntry);
 
-/** Makes an array of the reply of XREAD and XREADGROUP, which is a map. */
+/** Converts the map reply of XREAD and XREADGROUP into an array of `{ name, messages }`. */
 export function streams(reply: Fields, wantsBuffers: boolean): unknown {
   return entriesOf(reply, wantsBuffers).map(([name, entries]) => ({
     name,
@@ -90,7 +98,7 @@ export function streams(reply: Fields, wantsBuffers: boolean): unknown {
   }));
 }
 
-/** Makes objects of the entries in the reply of XINFO STREAM. */
+/** Converts the stream entries in the reply of XINFO STREAM into objects. */
 export function streamInfo(reply: Fields, wantsBuffers: boolean): unknown {
   for (const name of ['first-entry', 'last-entry'])
     if (reply[name]) reply[name] = streamEntry(reply[name] as never, wantsBuffers);
@@ -98,16 +106,22 @@ export function streamInfo(reply: Fields, wantsBuffers: boolean): unknown {
   return reply;
 }
 
-/** Returns the shape for the JSON commands that give an array for a path with `$`, and one value for a legacy path. */
+/**
+ * Returns a Shape for JSON commands that applies `shape` to each match of a JSONPath, or to the single value of a
+ * legacy path.
+ */
 export function perMatch(shape: Shape): Shape {
   const all = each(shape);
   return (reply, wantsBuffers) => (Array.isArray(reply) ? all : shape)(reply, wantsBuffers);
 }
 
-/** An element of a vector set may have an empty text as its attributes. */
+/** Parses the JSON attributes of a vector set element. An empty string means no attributes, and becomes null. */
 export const attributes = (reply: unknown): unknown => (String(reply) === '' ? null : jsonValue(reply));
 
-/** Makes an array of the reply of VSIM or VLINKS, which is a map to scores, to attributes, or to both. */
+/**
+ * Converts the reply of VSIM or VLINKS into an array. The reply maps each element to its score, its attributes, or
+ * both.
+ */
 export function similar(reply: Fields, wantsBuffers: boolean): unknown {
   return entriesOf(reply, wantsBuffers).map(([value, details]) => {
     if (typeof details === 'number') return { value, score: details };
@@ -130,7 +144,10 @@ export function hits({ total_results, results }: Rows): unknown {
   return { total: total_results, documents };
 }
 
-/** A hit has its JSON document as the field `$`. The reply does not say whether the index is one of hashes. */
+/**
+ * If a search hit has a `$` field that contains JSON, parses it as the document and merges it into the fields. The
+ * reply does not indicate whether the index is on hashes or on JSON.
+ */
 function withDocument(fields: Fields): Fields {
   if (!Object.hasOwn(fields, '$')) return fields;
   const { $: text, ...others } = fields;
@@ -138,7 +155,7 @@ function withDocument(fields: Fields): Fields {
   try {
     document = jsonValue(text);
   } catch {
-    // So it is a field of a hash.
+    // Not JSON, so `$` is an ordinary hash field.
     return fields;
   }
   const isObject = typeof document === 'object' && document !== null && !Array.isArray(document);
@@ -157,7 +174,10 @@ export function mergedRows(reply: { total_results: number; results: Fields[] }):
   return { total: reply.total_results, results: reply.results };
 }
 
-/** Makes objects of the reply of FT.SUGGET, in which a score, which is a number, may follow each text. */
+/**
+ * Converts the flat reply of FT.SUGGET into objects. Each suggestion may be followed by a score, which is recognized by
+ * being a number, and by a payload.
+ */
 export function suggestions(withPayloads: boolean): Shape {
   return (reply: unknown[]) => {
     const names = [
