@@ -1,4 +1,4 @@
-/** The only list of features. A feature may import those that come before it. */
+/** The single registry of features. A feature may import only the features listed before it. */
 import { declareFeatures } from '../server/main/feature.ts';
 import { BLOOM_FILTERS } from './bloom/bloom-feature.ts';
 import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';

@@ -1,4 +1,4 @@
-/** The types of values of the features in list.ts, for threads that need no commands. */
+/** The value types that the features in list.ts add, for threads that read or write values but need no commands. */
 import type { DataType } from '../storage/keyspace/data-type.ts';
 import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';

@@ -1,4 +1,4 @@
-/** The table of the BF commands. `since` is the version of RedisBloom, as in Redis. */
+/** The BF command table. As in Redis, `since` is a RedisBloom version. */
 
 import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';

@@ -1,4 +1,4 @@
-/** The feature Bloom filters, with the BF commands of RedisBloom. */
+/** The Bloom filter feature, which provides RedisBloom's BF commands. */
 import type { Feature } from '../../server/main/feature.ts';
 import { BLOOM_COMMANDS } from './bloom-commands.ts';
 import { BLOOM_SETTINGS } from './bloom-settings.ts';

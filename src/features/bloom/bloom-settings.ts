@@ -1,10 +1,10 @@
-/** The settings of Bloom filters, with the names of Redis 8. The aliases are the names in Valkey. */
+/** Bloom filter settings. The names are those of Redis 8; the aliases are Valkey's names. */
 import { custom, integer, LONG_MAX, type NamesOf, size } from '../../config/setting.ts';
 import { NumberCodec, Refusal, type SettingValue } from '../../config/settings-codec.ts';
 import { RECORD_DEFAULTS } from './filter-options.ts';
 import { MAX_EXPANSION } from './filter-shape.ts';
 
-/** Redis lowers a higher rate to this one. */
+/** As in Redis, a higher `bf-error-rate` is clamped to this value. */
 const MAX_ERROR_RATE = 0.25;
 
 class ErrorRateCodec extends NumberCodec {

@@ -1,11 +1,11 @@
 /**
- * Bloom filters as a DataType. In files and payloads a filter is the value of a module with a name of Skein's own,
- * because its bits mean nothing with the hash of another server:
+ * The DataType of Bloom filters. In RDB files and DUMP payloads a filter is a module value with a Skein-specific module
+ * name, because its bits are meaningless under another server's hash function:
  *
- *   | module id | capacity | expansion | hashes | items | for each page that has a block, in order: its number, its bytes | end mark |
+ *   | module id | capacity | expansion | hashes | items | for each allocated page, in order: its number, its bytes | end mark |
  *
- * A filter with layers of Redis has version 2 of that form. Behind the items it has their number, and the capacity,
- * hashes and bytes of each.
+ * A filter that contains layers imported from Redis uses encoding version 2. After `items`, that version stores the
+ * number of imported layers, and the capacity, hashes and bytes of each.
  */
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
@@ -24,7 +24,7 @@ import { check, isValidFilter, REDIS_FILTER_ID, readRedisFilter } from './redis-
 const MODULE_ID = moduleId('SkeinBlom', 1);
 const ID_WITH_REDIS_LAYERS = moduleId('SkeinBlom', 2);
 const SAVED_WORDS = [ROOT.capacity, ROOT.expansion, ROOT.hashes, ROOT.items];
-/** A page is as long as this many elements of other types. */
+/** Serializing one page counts as this many elements against the step budget. */
 const ELEMENTS_PER_PAGE = 16;
 
 export const BLOOM_TYPE: DataType = {
@@ -83,7 +83,7 @@ function readRedisLayers(from: RdbReader): RedisLayer[] {
   return Array.from({ length }, () => ({ capacity: number(), hashes: number(), bytes: number() }));
 }
 
-/** Yields after each page. */
+/** Deserializes a filter in Skein's format into `sink`. Yields after each page. Throws DamagedRdbError. */
 function* readFilter(from: RdbReader, sink: ValueSink, hasRedisLayers = false): Generator<void, void> {
   const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => readNumberPart(from));
   const shape = { capacity, expansion, hashes, ...(hasRedisLayers && { redisLayers: readRedisLayers(from) }) };

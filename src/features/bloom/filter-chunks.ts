@@ -1,12 +1,13 @@
 /**
- * BF.SCANDUMP and BF.LOADCHUNK. The chunk with the iterator 1 is a header. Any other chunk is a part of the row of
- * bits, and its iterator is the offset of its end plus 1. All numbers are little-endian.
+ * BF.SCANDUMP and BF.LOADCHUNK. The chunk with iterator 1 is the header. Every other chunk is a range of the bit array,
+ * and its iterator is the range's end offset in bytes plus 1. All numbers are little-endian.
  *
- *   Skein's header   "SkeinBlom" | capacity | expansion | hashes | items | per layer of Redis: capacity, hashes, bytes (4 each)
+ *   Skein's header   "SkeinBlom" | capacity | expansion | hashes | items | per Redis layer: capacity, hashes, bytes (4 each)
  *   Redis's header   items (8) | layers (4) | options (4) | expansion (4) | layer …
  *     layer          bytes (8) | bits (8) | items (8) | error rate (8) | bits per item (8) | hashes (4) | capacity (8) | 0
  *
- * Both headers are read. Only Skein's is written, so that Redis refuses bits that were set with another hash.
+ * Both header formats are accepted. Only Skein's is written, so that Redis rejects bits that were set with a different
+ * hash function.
  */
 import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -44,7 +45,7 @@ function encodeHeader({ shape, items }: Header): Buffer {
   return header;
 }
 
-/** Returns the bytes of each layer in a header, or null if its length does not fit. */
+/** Returns one view per layer entry of a header, or null if the header's length is invalid for this format. */
 function layersIn(header: Buffer, { fixedBytes, layerBytes }: typeof OWN_HEADER): Buffer[] | null {
   const length = (header.length - fixedBytes) / layerBytes;
   if (!Number.isInteger(length) || length < 0 || length > MAX_LAYERS) return null;
@@ -76,7 +77,10 @@ function decodeRedisHeader(header: Buffer): Header | null {
   return { shape, items: Math.min(Number(header.readBigUInt64LE(0)), extentFor(shape, 0).capacity) };
 }
 
-/** Returns the iterator and the bytes of the first allocated pages from `offset` on, or 0 and no bytes at the end. */
+/**
+ * Returns the next BF.SCANDUMP chunk (the first run of allocated pages at or after byte `offset`) and its iterator.
+ * Returns iterator 0 and an empty chunk when no allocated page is left.
+ */
 function chunkAt(ks: Keyspace, root: number, offset: number): [iterator: number, chunk: Buffer] {
   const filters = filtersOf(ks);
   const bytes = filters.word(root, ROOT.bytes);
@@ -121,7 +125,7 @@ export function bfLoadchunk(ctx: CommandContext, args: Args, reply: ReplyWriter)
   reply.ok();
 }
 
-/** Creates the filter. Returns the text of an error reply, or null. */
+/** Creates the filter that a header chunk describes. Returns an error message, or null on success. */
 function loadHeader(ctx: CommandContext, chunk: Buffer): string | null {
   const header = chunk.subarray(0, MAGIC.length).equals(MAGIC) ? decodeOwnHeader(chunk) : decodeRedisHeader(chunk);
   if (header === null || !isValidFilter(header.shape, header.items)) return BAD_DATA;
@@ -133,14 +137,14 @@ function loadHeader(ctx: CommandContext, chunk: Buffer): string | null {
   return null;
 }
 
-/** Overwrites the bits from the byte `offset` on. Returns the text of an error reply, or null. */
+/** Copies `chunk` into the filter's bit array at byte `offset`. Returns an error message, or null on success. */
 function loadBits(ctx: CommandContext, offset: number, chunk: Buffer): string | null {
   const { ks } = ctx;
   const filters = filtersOf(ks);
   const root = ks.structure(ctx.entry);
   const end = offset + chunk.length;
   if (offset < 0 || end > filters.word(root, ROOT.bytes)) return BAD_DATA;
-  // Redis's bits in a layer with Skein's hash would make the filter deny its items.
+  // Bits that Redis computed would cause false negatives in a layer that uses Skein's hash function.
   const redisBytes = (filters.shape(root).redisLayers ?? []).reduce((sum, { bytes }) => sum + bytes, 0);
   if (ctx.redisVersion > 0 && end > redisBytes) return 'ERR the filter was not loaded from Redis';
   if (!ks.reserve(chunk.length + 2 * PAGE_BYTES, PAGE_BYTES)) return ERR.OOM;

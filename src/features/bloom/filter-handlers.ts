@@ -23,24 +23,29 @@ import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 'bf.insert'] as const);
 export const NOT_FOUND = 'ERR not found';
-/** The memory for an entry and for the growth of the keyspace's table. */
+/** Extra memory to reserve for a new key's entry and for growth of the keyspace's hash table. */
 export const SLACK_BYTES = 1 << 20;
-/** The insertion of BF.ADD and BF.MADD into a filter that exists. */
+/** The insertion options of BF.ADD and BF.MADD when the filter already exists. */
 const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
 
-/** Returns the values of omitted parameters. Records ignore the settings, so every replay creates the same filter. */
+/**
+ * Returns the defaults for omitted parameters. Replayed records ignore the settings, so that every replay creates the
+ * same filter.
+ */
 function defaultsOf(ctx: CommandContext): FilterParameters {
   return ctx.isRecord ? RECORD_DEFAULTS : configuredDefaults(ctx.settings);
 }
 
-/** Returns the root of the filter that the last look-up has found, or 0. */
+/**
+ * Returns the root block of the filter that the last key lookup found (`ctx.entry`), or 0 if the key does not exist.
+ */
 function foundRoot({ ks, entry }: CommandContext): number {
   return entry === 0 ? 0 : ks.structure(entry);
 }
 
 /**
- * Reserves memory for `count` more items in the filter that the last look-up has found, or creates it. Returns its
- * root, or 0 after an error.
+ * Reserves memory for `count` more items in the filter that the last key lookup found. If the key does not exist,
+ * creates a filter of `newShape`. Returns the root block, or 0 after writing an error reply.
  */
 function prepare(ctx: CommandContext, newShape: Shape | null, count: number, reply: ReplyWriter): number {
   const { ks, args } = ctx;
@@ -51,7 +56,7 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
     reply.error(NOT_FOUND);
     return 0;
   }
-  // Pages are allocated when their first bit is set, and a few thousand items reach all of them.
+  // Check the filter's full size: pages are allocated lazily, but a few thousand items touch all of them.
   const { bytes } = extentFor(shape, count + (found === 0 ? 0 : filters.count(found)));
   if (bytes >= MIN_REFUSED_VALUE_BYTES) ctx.budget.checkValue(ks, bytes);
   const keyBytes = args.length(1) + SLACK_BYTES;
@@ -62,7 +67,10 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
   return found !== 0 ? found : createFilter(ctx, shape, 0);
 }
 
-/** Creates key argument 1 with a filter without bits, and returns its root. The memory must be reserved. */
+/**
+ * Stores an empty filter under the key in argument 1 and returns its root block. The caller must have reserved the
+ * memory.
+ */
 export function createFilter(ctx: CommandContext, shape: Shape, items: number): number {
   const { ks } = ctx;
   const root = filtersOf(ks).create(shape, items);
@@ -79,15 +87,16 @@ export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   if (ctx.entry !== 0) return reply.error('ERR item exists');
   if (prepare(ctx, shape, 0, reply) === 0) return;
   ctx.signalModified(1, EVENT['bf.reserve']);
-  // Earlier versions refuse the words that were ignored.
+  // Journal a normalized command, because replay does not read the settings and earlier versions reject the arguments
+  // that were ignored here.
   if (defaults !== RECORD_DEFAULTS || args.count > 4)
     record(ctx, 'BF.RESERVE', [shape.errorRate, shape.capacity, 'EXPANSION', shape.expansion]);
   reply.ok();
 }
 
 /**
- * Adds the items up to the first one that a full filter refuses. That one gets an error, and those behind it get no
- * reply. The caller has looked up the key, and has completed the insertion with `defaults`.
+ * Adds the items in order until the filter is full. The first rejected item gets an error reply, and later items get no
+ * reply. The caller must have looked up the key, and must pass the `defaults` from which `shape` was computed.
  */
 function insert(
   ctx: CommandContext,
@@ -103,8 +112,8 @@ function insert(
   const mark = reply.mark();
   let [end, added] = [firstItem, 0];
   for (; end < count; end++) {
-    // A master with another hash may accept an item when this filter is already full. The filter must not deny it
-    // later.
+    // A record may overfill the filter: a master with a different hash function can accept an item when this filter is
+    // already full, and dropping the item would cause a false negative.
     const result = filters.add(root, buf, starts[end], ends[end], ctx.isRecord);
     if (result === ADD.full) break;
     if (result === ADD.added) added++;
@@ -122,12 +131,15 @@ function insert(
   else if (end < count) recordUpTo(ctx, name, end);
 }
 
-/** Records the command without the arguments from `end` on, because a replay takes every item. */
+/**
+ * Journals the command without the arguments from index `end` on. Replay inserts every item, so rejected items must be
+ * omitted.
+ */
 function recordUpTo(ctx: CommandContext, name: string, end: number): void {
   record(ctx, name.toUpperCase(), [], 2, end);
 }
 
-/** Records the items in arguments [firstItem, end) as a BF.INSERT that relies on no default. */
+/** Journals the items in arguments [firstItem, end) as a BF.INSERT with all parameters explicit. */
 function recordInsert(ctx: CommandContext, shape: NewFilter | null, firstItem: number, end: number): void {
   const options =
     shape === null
@@ -136,7 +148,7 @@ function recordInsert(ctx: CommandContext, shape: NewFilter | null, firstItem: n
   record(ctx, 'BF.INSERT', [...options, 'ITEMS'], firstItem, end);
 }
 
-/** Records `name key words…`, followed by the arguments [first, end) of the running command. */
+/** Journals the command `name key words…`, followed by arguments [first, end) of the running command. */
 function record(ctx: CommandContext, name: string, words: (string | number)[], first = 0, end = 0): void {
   const { buf, starts, ends } = ctx.args;
   const effect = ctx.effect(1, 2 + words.length + end - first);
@@ -170,7 +182,10 @@ export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   else if (typedWrite(ctx, 1, TYPE_BLOOM, reply)) insert(ctx, insertion, defaults, 'bf.insert', reply);
 }
 
-/** Returns the root of the filter at key argument 1, or 0. As in Redis, a key of another type has no items. */
+/**
+ * Returns the root block of the filter whose key is argument 1, or 0. As in Redis, a key of another type is treated as
+ * an empty filter.
+ */
 function rootOrNone(ctx: CommandContext): number {
   const h = ctx.findRead(1);
   return h !== 0 && ctx.ks.typeOf(h) === TYPE_BLOOM ? ctx.ks.structure(h) : 0;
@@ -196,7 +211,10 @@ export function bfCard(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
     reply.integer(ctx.entry === 0 ? 0 : filtersOf(ctx.ks).count(foundRoot(ctx)));
 }
 
-/** The option of BF.INFO that selects a fact, its name in the reply, and its word in the root. */
+/**
+ * The fields of BF.INFO: the option that selects the field, its name in the reply, and its word index in the root
+ * block.
+ */
 const FACTS = [
   ['capacity', 'Capacity', ROOT.totalCapacity],
   ['size', 'Size', ROOT.bytes],

@@ -1,6 +1,6 @@
 /**
- * The arguments of BF.RESERVE and BF.INSERT that describe a new filter. The functions return the text of an error if
- * they are invalid.
+ * Parses the arguments of BF.RESERVE and BF.INSERT that describe a new filter. The parsers return an error message
+ * string for invalid arguments.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
@@ -17,10 +17,15 @@ export interface FilterParameters {
 /** A shape with the parameters from which it was computed. */
 export type NewFilter = Shape & FilterParameters;
 
-/** The values of parameters that a record omits, whatever the settings are. They are part of the journal format. */
+/**
+ * The defaults for parameters that a record omits, independent of the settings. They are part of the journal format.
+ */
 export const RECORD_DEFAULTS: FilterParameters = { errorRate: 0.01, capacity: 100, expansion: 2 };
 
-/** Returns the defaults for commands of clients. The result is RECORD_DEFAULTS itself if no setting differs. */
+/**
+ * Returns the defaults for client commands. Returns the RECORD_DEFAULTS object itself if no setting differs from it, so
+ * callers can compare by identity.
+ */
 export function configuredDefaults(settings: Pick<SettingsStore, 'number'>): FilterParameters {
   const errorRate = settings.number('bf-error-rate');
   const capacity = settings.number('bf-initial-size');
@@ -32,7 +37,7 @@ export function configuredDefaults(settings: Pick<SettingsStore, 'number'>): Fil
   return isUnchanged ? RECORD_DEFAULTS : { errorRate, capacity, expansion };
 }
 
-/** Returns why no filter can be created with these settings, or null. */
+/** Returns an error message if the configured defaults describe no valid filter, otherwise null. */
 export function defaultsError(settings: SettingsStore): string | null {
   const shape = shapeOf({}, configuredDefaults(settings));
   return typeof shape === 'string' ? shape.replace('ERR', 'bf-error-rate and bf-initial-size:') : null;
@@ -40,13 +45,16 @@ export function defaultsError(settings: SettingsStore): string | null {
 
 const MAX_RESERVE_ARGUMENTS = 7;
 
-/** A number is undefined if it is not given, and NaN if its argument is no number. */
+/** A numeric option is undefined if it was omitted, and NaN if its argument is not a number. */
 interface Options {
   errorRate?: number;
   capacity?: number;
   expansion?: number;
   isFixed?: boolean;
-  /** A master has accepted the sizes, so they are lowered to Skein's limits instead of being refused. */
+  /**
+   * True for a replayed record. Its master already accepted the sizes, so they are clamped to Skein's limits instead of
+   * rejected.
+   */
   isRecord?: boolean;
 }
 
@@ -55,7 +63,7 @@ export interface Insertion {
   readonly shape: NewFilter | null;
   /** The index of the first argument that is an item. */
   readonly firstItem: number;
-  /** True if earlier versions refuse these options, so the record must have others. */
+  /** True if earlier versions reject this combination of options, so the command must be rewritten for the journal. */
   readonly isRewritten?: boolean;
 }
 
@@ -67,7 +75,7 @@ function floatAt({ buf, starts, ends, count }: Args, arg: number): number {
   return arg < count ? parseFloatStrict(buf, starts[arg], ends[arg]) : Number.NaN;
 }
 
-/** Completes the options with `defaults`. Returns the filter to create, or the text of an error reply. */
+/** Fills in omitted options from `defaults` and validates them. Returns the filter to create, or an error message. */
 export function shapeOf(options: Options, defaults: FilterParameters): NewFilter | string {
   const { errorRate = defaults.errorRate, capacity = defaults.capacity, isFixed = false } = options;
   const { expansion = isFixed ? 0 : defaults.expansion } = options;
@@ -90,7 +98,9 @@ function withinLimits(shape: NewFilter): NewFilter {
   return lowered;
 }
 
-/** Reads `BF.RESERVE key error-rate capacity [EXPANSION n] [NONSCALING]`. As in Redis, other words are ignored. */
+/**
+ * Parses `BF.RESERVE key error-rate capacity [EXPANSION n] [NONSCALING]`. As in Redis, unknown arguments are ignored.
+ */
 export function parseReserve(args: Args, defaults: FilterParameters, isRecord: boolean): NewFilter | string {
   if (args.count > MAX_RESERVE_ARGUMENTS && !isRecord) return "ERR wrong number of arguments for 'bf.reserve' command";
   const options: Options = { errorRate: floatAt(args, 2), capacity: integerAt(args, 3), isRecord };
@@ -101,7 +111,10 @@ export function parseReserve(args: Args, defaults: FilterParameters, isRecord: b
   return shapeOf(options, defaults);
 }
 
-/** The options of BF.INSERT, and how a word in a record must begin to stand for each: Redis compares no more. */
+/**
+ * The options of BF.INSERT, each with the prefix that identifies it in a replayed record. Redis compares only these
+ * prefixes.
+ */
 const INSERT_OPTIONS = [
   ['items', /^i/i],
   ['capacity', /^c/i],
@@ -116,7 +129,7 @@ function insertOptionAt(args: Args, arg: number, isRecord: boolean): string | un
   return isRecord ? INSERT_OPTIONS.find(([, start]) => start.test(args.textPrefix(arg, 3)))?.[0] : undefined;
 }
 
-/** Reads `BF.INSERT key [CAPACITY n] [ERROR rate] [EXPANSION n] [NOCREATE] [NONSCALING] ITEMS item …`. */
+/** Parses `BF.INSERT key [CAPACITY n] [ERROR rate] [EXPANSION n] [NOCREATE] [NONSCALING] ITEMS item …`. */
 export function parseInsert(args: Args, defaults: FilterParameters, isRecord: boolean): Insertion | string {
   const options: Options = { isRecord };
   let creates = true;

@@ -1,58 +1,65 @@
 /**
- * The sizes of a Bloom filter. It is a row of layers, of which only the last takes new items. A layer with k hashes has
- * k / ln 2 bits for each item, so it is half full at its capacity and errs with a probability of 2^-k. Each layer has
- * one hash more than the one before it.
+ * Sizing of a scalable Bloom filter. A filter is a sequence of layers (sub-filters), and new items go only into the
+ * last layer. A layer with k hash functions uses k / ln 2 bits per item, so at capacity half its bits are set and its
+ * false positive rate is 2^-k. Each layer uses one more hash function than the previous layer.
  *
- * The formulas use no logarithm, whose last digit can depend on the platform: every replay must find the same sizes.
+ * The formulas avoid logarithms, whose last digit can depend on the platform: every replay must compute the same sizes.
  */
 
-/** The bits of all layers of a filter take at most this many bytes, so the index of a bit is below 2^32. */
+/** The maximum total size of a filter's layers. It keeps every bit index below 2^32. */
 export const MAX_FILTER_BYTES = 2 ** 29;
-/** The items are counted in 32 bits. Only layers of Redis can bring a filter of that size near this limit. */
+/**
+ * The item count is stored in 32 bits. Within MAX_FILTER_BYTES, only layers imported from Redis can approach this
+ * limit.
+ */
 const MAX_ITEMS = 2 ** 32 - 1;
-/** A look-up visits every layer, so this bounds its time. */
+/** A lookup probes every layer, so this limit bounds the lookup time. */
 export const MAX_LAYERS = 256;
 export const MAX_EXPANSION = 32_768;
-/** The number of hashes in the first layer. An item has a hash of 64 bits, so more would not lower the error rate. */
+/**
+ * The maximum number of hash functions in the first layer. All probes derive from one 64-bit hash, so more would not
+ * lower the false positive rate.
+ */
 export const MAX_HASHES = 64;
 const BYTES_STEP = 16;
 
-/** A layer that Redis has made. It keeps its size and Redis's hash. */
+/** A layer imported from Redis. It keeps its original size and uses Redis's hash function. */
 export interface RedisLayer {
   readonly capacity: number;
   readonly hashes: number;
   readonly bytes: number;
 }
 
-/** What never changes in a filter. */
+/** The immutable parameters of a filter. */
 export interface Shape {
-  /** A filter that was loaded from Redis begins with these. The other members describe the layers behind them. */
+  /**
+   * The leading layers of a filter that was loaded from Redis. The other fields then describe the layers that follow
+   * them.
+   */
   readonly redisLayers?: readonly RedisLayer[];
-  /** The number of items that the first layer takes. */
+  /** The capacity of the first layer, in items. */
   readonly capacity: number;
-  /** Each layer takes this many times the items of the one before it. With 0 there is only one layer. */
+  /** The factor by which each layer's capacity exceeds the previous layer's. 0 means a single layer (NONSCALING). */
   readonly expansion: number;
   /** The number of bits that an item sets in the first layer. */
   readonly hashes: number;
 }
 
-/**
- * Returns the shape of a filter whose layers together err with a probability of at most `errorRate`, which is between 0
- * and 1.
- */
+/** Returns a shape whose false positive rate over all layers is at most `errorRate`, which must be between 0 and 1. */
 export function shapeFor(errorRate: number, capacity: number, expansion: number): Shape {
   let hashes = 1;
-  // The later layers together err as often as the first one.
+  // The false positive rates of all later layers add up to that of the first, so a scaling filter needs one more hash
+  // function.
   for (let rate = expansion === 0 ? 0.5 : 1; rate > errorRate; rate /= 2) hashes++;
   return { capacity, expansion, hashes };
 }
 
-/** Returns the bytes of a layer. */
+/** Returns the size of a layer in bytes, rounded up to a multiple of BYTES_STEP. */
 export function layerBytes(capacity: number, hashes: number): number {
   return Math.ceil((capacity * hashes) / Math.LN2 / 8 / BYTES_STEP) * BYTES_STEP;
 }
 
-/** The first layers of a filter, taken together. */
+/** The number, total capacity and total size of a filter's first layers. */
 export interface Extent {
   readonly layers: number;
   readonly capacity: number;
@@ -60,8 +67,8 @@ export interface Extent {
 }
 
 /**
- * Returns the fewest layers that take `items`, or all that fit the limits. These are none if the first layer is too
- * large. Those of Redis always count.
+ * Returns the fewest layers with capacity for `items`, or as many as the limits allow. The result has 0 layers if even
+ * the first layer is too large. Layers imported from Redis are always included.
  */
 export function extentFor(shape: Shape, items: number): Extent {
   let [layers, capacity, bytes] = [0, 0, 0];

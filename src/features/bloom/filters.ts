@@ -1,13 +1,14 @@
 /**
- * The Bloom filters of one shard. The bits of all layers lie in one row, which is cut into pages.
+ * Storage of the Bloom filters of one shard. The layers of a filter are concatenated into one bit array, which is split
+ * into pages.
  *
- *   root        the words of ROOT
+ *   root        the 32-bit words listed in ROOT
  *   directory   the handle of each page, or 0 while none of its bits is set
- *   table       capacity, hashes and bytes of each layer of Redis, if the filter has such layers
- *   page        PAGE_BYTES of bits; the last one may be shorter
+ *   table       capacity, hashes and bytes of each layer imported from Redis, if there are any
+ *   page        PAGE_BYTES of the bit array; the last page may be shorter
  *
- * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these and the bits are the
- * whole state.
+ * Invariant: the layers are exactly those that `extentFor` returns for the shape and item count. Shape, item count and
+ * bits are therefore the complete state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -26,11 +27,14 @@ import {
 } from './filter-shape.ts';
 import { hashAsRedis, redisBitOf } from './redis-hash.ts';
 
-/** The number of the type in the entry of a key. */
+/** The type id of Bloom filters in a key's entry. */
 export const TYPE_BLOOM = 9;
-/** A snapshot copies a whole block at its first change, so the blocks are short. */
+/** Pages are small because, during a snapshot, the first write to a block copies the whole block. */
 export const PAGE_BYTES = 16 * 1024;
-/** `bytes` is the length of the row of bits, and `pageBytes` the part of it that has pages. */
+/**
+ * Word indexes in the root block. `bytes` is the length of the bit array, and `pageBytes` is the total size of its
+ * allocated pages.
+ */
 export const ROOT = {
   capacity: 0,
   expansion: 1,
@@ -44,7 +48,7 @@ export const ROOT = {
   redisLayers: 9,
   table: 10,
 } as const;
-/** The words of a layer in the table. */
+/** Word indexes within one entry of the table of Redis layers. */
 const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
 export const LAYER_WORDS = 3;
 const ROOT_BYTES = 48;
@@ -54,7 +58,7 @@ const NO_BITS = Buffer.alloc(PAGE_BYTES);
 export const ADD = { known: 0, added: 1, full: 2 } as const;
 
 /**
- * The seed, `mix` and `bitOf` are part of the format of files: with other ones, a saved filter would deny its items.
+ * The seed, `mix` and `bitOf` are part of the file format: changing them would cause false negatives in saved filters.
  */
 const hasher = new MurmurHash64(0x536b6569);
 const PROBES_PER_LAYER = MAX_HASHES + MAX_LAYERS;
@@ -66,8 +70,8 @@ function mix(x: number): number {
 }
 
 /**
- * Returns the bit, below `bits`, for a probe of the item in `hasher`. The usual `a + probe * b` would miss low error
- * rates in small filters.
+ * Returns the bit index in [0, bits) for probe number `probe` of the item last hashed by `hasher`. Each probe is
+ * remixed, because plain double hashing (`a + probe * b`) does not reach low false positive rates in small filters.
  */
 function bitOf(probe: number, bits: number): number {
   const low = mix((hasher.low + Math.imul(probe, 0x9e3779b9)) | 0);
@@ -75,12 +79,12 @@ function bitOf(probe: number, bits: number): number {
   return Math.floor(((high >>> 0) / 2 ** 32 + (low >>> 11) / 2 ** 53) * bits);
 }
 
-/** Returns the number of pages in a row of `bytes`. A shorter last page counts, too. */
+/** Returns the number of pages in a bit array of `bytes` bytes, including a partial last page. */
 export function pageCount(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES);
 }
 
-/** Returns the length of a page in a row of `bytes`. */
+/** Returns the length in bytes of page number `page` in a bit array of `bytes` bytes. */
 export function pageLength(bytes: number, page: number): number {
   return Math.min(bytes - page * PAGE_BYTES, PAGE_BYTES);
 }
@@ -90,12 +94,15 @@ export function emptyBytes({ bytes, layers }: Extent): number {
   return ROOT_BYTES + 4 * (pageCount(bytes) + layers * LAYER_WORDS);
 }
 
-/** Returns the one object for all Bloom filters of this keyspace's shard. */
+/** Returns the `Filters` instance of this keyspace's shard. */
 export function filtersOf(ks: Keyspace): Filters {
   return ks.values.kind(TYPE_BLOOM) as Filters;
 }
 
-/** The shard's latch must be held, and memory must be reserved before each change. */
+/**
+ * Operations on the Bloom filters in one arena. The caller must hold the shard's latch and reserve memory before each
+ * change.
+ */
 export class Filters implements ValueKind {
   private readonly arena: Arena;
 
@@ -103,7 +110,7 @@ export class Filters implements ValueKind {
     this.arena = arena;
   }
 
-  /** Returns a word of a block, without a sign. */
+  /** Returns word `index` of a block as an unsigned 32-bit integer. */
   word(block: number, index: number): number {
     return this.handle(block, index) >>> 0;
   }
@@ -130,7 +137,10 @@ export class Filters implements ValueKind {
     return { capacity: word(LAYER.capacity), hashes: word(LAYER.hashes), bytes: word(LAYER.bytes) };
   }
 
-  /** Returns the root of a filter without bits, which has the layers for `items`. */
+  /**
+   * Allocates a filter with no bits set, an item count of `items` and enough layers for that count. Returns its root
+   * block.
+   */
   create(shape: Shape, items: number): number {
     const root = this.arena.allocateZeroed(ROOT_BYTES);
     const extent = extentFor(shape, items);
@@ -161,12 +171,12 @@ export class Filters implements ValueKind {
     this.setWord(root, ROOT.bytes, bytes);
   }
 
-  /** Returns the block of a page, or 0. */
+  /** Returns the handle of a page, or 0 if the page is not allocated. */
   page(root: number, page: number): number {
     return this.handle(this.handle(root, ROOT.directory), page);
   }
 
-  /** Allocates a page that has no block yet, and returns the block. */
+  /** Allocates a zeroed block for a page that is not allocated yet, and returns its handle. */
   addPage(root: number, page: number): number {
     const bytes = pageLength(this.word(root, ROOT.bytes), page);
     const block = this.arena.allocateZeroed(bytes);
@@ -176,8 +186,8 @@ export class Filters implements ValueKind {
   }
 
   /**
-   * Overwrites the row of bits from `offset` on with the start of `bytes`, up to the end of that page. Returns the
-   * number of bytes taken. Zeros allocate no page.
+   * Copies a prefix of `bytes` into the bit array at byte `offset`, stopping at the end of that page. Returns the
+   * number of bytes consumed. Writing only zeros does not allocate the page.
    */
   writeInPage(root: number, offset: number, bytes: Buffer): number {
     const [page, start] = [Math.floor(offset / PAGE_BYTES), offset % PAGE_BYTES];
@@ -190,7 +200,10 @@ export class Filters implements ValueKind {
 
   // ---- items
 
-  /** Returns true if the item buf[start, end) was added, or by chance seems so. */
+  /**
+   * Returns true if the item buf[start, end) may have been added. False positives are possible; false negatives are
+   * not.
+   */
   has(root: number, buf: Buffer, start: number, end: number): boolean {
     const directory = this.handle(root, ROOT.directory);
     const table = this.handle(root, ROOT.table);
@@ -227,8 +240,8 @@ export class Filters implements ValueKind {
   }
 
   /**
-   * Adds the item buf[start, end), and returns one of ADD. With `overfills`, a full filter takes it too, but does not
-   * count it.
+   * Adds the item buf[start, end) and returns one of ADD. With `overfills`, a full filter also sets the item's bits,
+   * but does not increment its item count.
    */
   add(root: number, buf: Buffer, start: number, end: number, overfills: boolean): number {
     if (this.has(root, buf, start, end)) return ADD.known;
@@ -241,7 +254,10 @@ export class Filters implements ValueKind {
     return ADD.added;
   }
 
-  /** This and the next method set the bits of the item that `has` has hashed, in the last layer. */
+  /**
+   * Sets the bits of the item that `has` just hashed in the last layer, which is a Redis layer. `setInOwnLayer` does
+   * the same for a Skein layer.
+   */
   private setInRedisLayer(root: number): void {
     const { hashes, bytes } = this.redisLayer(root, this.word(root, ROOT.redisLayers) - 1);
     const first = 8 * (this.word(root, ROOT.bytes) - bytes);
@@ -265,7 +281,7 @@ export class Filters implements ValueKind {
     this.arena.buf[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 4) + offset] |= 1 << (bit & 7);
   }
 
-  /** Adds a layer to a full filter. Returns false if it cannot have one more. */
+  /** Appends a layer to a full filter. Returns false if the filter is non-scaling or has reached the limits. */
   private grow(root: number): boolean {
     const extent = extentFor(this.shape(root), this.word(root, ROOT.items) + 1);
     const bytes = this.word(root, ROOT.bytes);
@@ -281,7 +297,10 @@ export class Filters implements ValueKind {
     return true;
   }
 
-  /** Appends zeros to the block whose handle is in a word of `owner`. Returns its new handle. */
+  /**
+   * Grows the block whose handle is in word `index` of `owner` from `before` to `after` bytes, padding with zeros.
+   * Stores and returns the new handle.
+   */
   private lengthen(owner: number, index: number, before: number, after: number): number {
     const { arena } = this;
     const old = this.handle(owner, index);
@@ -294,8 +313,8 @@ export class Filters implements ValueKind {
   }
 
   /**
-   * Returns the most bytes that adding `count` items can allocate. Root 0 stands for a filter of this shape that is
-   * created first.
+   * Returns an upper bound on the bytes that adding `count` items allocates. If `root` is 0, the bound includes
+   * creating a filter of this shape.
    */
   growthBytes(root: number, shape: Shape, count: number): number {
     const stored = (index: number): number => (root === 0 ? 0 : this.word(root, index));
@@ -306,9 +325,9 @@ export class Filters implements ValueKind {
     return Math.min(touchedBytes, extent.bytes - stored(ROOT.pageBytes)) + layerOverhead;
   }
 
-  // ---- what the keyspace needs
+  // ---- the ValueKind interface, used by the keyspace
 
-  /** Redis reports this for the values of all modules. */
+  /** Redis reports `raw` as the OBJECT ENCODING of all module values. */
   encodingName(): string {
     return 'raw';
   }
@@ -348,7 +367,7 @@ export class Filters implements ValueKind {
     return false;
   }
 
-  /** Moves the directory, the table and the pages. Returns true if the next step must continue. */
+  /** Relocates the directory, the layer table and the pages. Returns true if work remains for another step. */
   defragment(root: number, mover: BlockMover): boolean {
     mover.moveAt(root, ROOT.table);
     const directory = mover.moveAt(root, ROOT.directory);

@@ -1,10 +1,12 @@
 /**
- * Reads the filters that Redis saves. Their layers keep their bits, and with them Redis's hash (redis-hash.ts).
+ * Deserializes Bloom filters saved by Redis. Their layers keep their bits, and therefore keep using Redis's hash
+ * function (redis-hash.ts).
  *
  *   | items | layers | options | expansion | layer … |
  *   layer   | capacity | error rate | hashes | bits per item | bits | 0 | its bytes | items |
  *
- * Only the options that real samples have shown are accepted: with a wrong guess a filter would deny its items.
+ * Only option bits that were observed in real samples are accepted, because misinterpreting an option would cause false
+ * negatives.
  */
 import type { ValueSink } from '../../storage/keyspace/data-type.ts';
 import {
@@ -27,7 +29,7 @@ import {
 import { emptyBytes, filtersOf, PAGE_BYTES } from './filters.ts';
 
 export const REDIS_FILTER_ID = moduleId('MBbloom--', 4);
-/** These options mean a hash of 64 bits, and sizes that are not rounded to powers of two. */
+/** The option bits for a 64-bit hash and for layer sizes that are not rounded to powers of two. */
 const USUAL_OPTIONS = 5;
 const NONSCALING = 8;
 const MAX_CAPACITY = 2 ** 31;
@@ -37,7 +39,7 @@ export function check(isValid: boolean, what: string): void {
   if (!isValid) throw new DamagedRdbError(`a Bloom filter has ${what}`);
 }
 
-/** Returns true if a filter can have these layers of Redis. */
+/** Returns true if these imported Redis layers are valid and within Skein's limits. */
 function areWithinLimits(layers: readonly RedisLayer[]): boolean {
   const sum = (size: 'capacity' | 'bytes'): number => layers.reduce((total, layer) => total + layer[size], 0);
   const isSound = ({ capacity, hashes, bytes }: RedisLayer): boolean =>
@@ -46,12 +48,15 @@ function areWithinLimits(layers: readonly RedisLayer[]): boolean {
   return fits && layers.every(isSound);
 }
 
-/** Returns true if a filter of Redis with these option bits can be used. */
+/** Returns true if Skein supports a Redis filter with these option bits. */
 export function areKnownOptions(options: number): boolean {
   return options === USUAL_OPTIONS || options === USUAL_OPTIONS + NONSCALING;
 }
 
-/** Returns the shape of a filter that begins with these layers of Redis, given Redis's option bits and expansion. */
+/**
+ * Returns the shape of a filter that starts with these imported layers. `options` and `growth` are Redis's option bits
+ * and expansion factor.
+ */
 export function shapeWithLayers(redisLayers: readonly RedisLayer[], options: number, growth: number): Shape {
   const last = redisLayers.at(-1)!;
   const expansion = options === USUAL_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
@@ -59,7 +64,7 @@ export function shapeWithLayers(redisLayers: readonly RedisLayer[], options: num
   return { redisLayers, capacity, expansion, hashes: Math.min(last.hashes + 1, MAX_HASHES) };
 }
 
-/** Returns true if a filter can have this shape and number of items, which come from a file or a client. */
+/** Validates a shape and item count that come from untrusted input (a file or a client). */
 export function isValidFilter(shape: Shape, items: number): boolean {
   const { capacity, expansion, hashes, redisLayers = [] } = shape;
   if (capacity <= 0 || capacity >= 2 ** 32 || expansion > MAX_EXPANSION || hashes <= 0 || hashes > MAX_HASHES)
@@ -69,7 +74,10 @@ export function isValidFilter(shape: Shape, items: number): boolean {
   return extent.layers > 0 && items <= extent.capacity;
 }
 
-/** Yields after each page. Throws ForeignValueError for a filter with other options, or beyond Skein's limits. */
+/**
+ * Deserializes a Redis filter into `sink`, yielding after each page. Throws ForeignValueError if the filter uses
+ * unsupported options or exceeds Skein's limits.
+ */
 export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [items, count, options, growth] = Array.from({ length: 4 }, () => readNumberPart(from));
   const refuse = (what: string): never => refuseModuleValue(REDIS_FILTER_ID, `a Bloom filter ${what}`);
@@ -106,7 +114,7 @@ function readSizes(from: RdbReader): RedisLayer {
   return { capacity, hashes, bytes: readNumberPart(from) / 8 };
 }
 
-/** Copies the layers into the filter's row of bits. */
+/** Copies the bits of each layer into the filter's bit array. Yields after each page. */
 function* copyBits(rows: readonly Buffer[], { ks, root, reserve }: ValueSink): Generator<void, void> {
   let offset = 0;
   for (const row of rows) {

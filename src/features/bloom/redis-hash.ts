@@ -1,7 +1,7 @@
 /**
- * The bits that an item sets in a layer of Redis: bit i is (a + i × b) modulo 2^64, modulo the size of the layer. `a`
- * is MurmurHash64A with its own multiplier as the seed, and `b` the same with `a` as the seed. A test has the bits that
- * a real Redis has set.
+ * Redis's hash function for Bloom filters, which uses double hashing: probe i selects bit (a + i × b) modulo 2^64,
+ * modulo the layer size. `a` is MurmurHash64A seeded with its own multiplier constant, and `b` is MurmurHash64A seeded
+ * with `a`. A test compares the result with bits set by a real Redis server.
  */
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 
@@ -18,7 +18,10 @@ export function hashAsRedis(buf: Buffer, start: number, end: number): void {
   second.hash(buf, start, end);
 }
 
-/** Returns the bit, below `bits`, for a probe of the last item. No number on the way exceeds 2^53. */
+/**
+ * Returns the bit index in [0, bits) for probe number `probe` of the item last passed to `hashAsRedis`. No intermediate
+ * value exceeds 2^53.
+ */
 export function redisBitOf(probe: number, bits: number): number {
   const low = (first.low >>> 0) + probe * (second.low >>> 0);
   const high = ((first.high >>> 0) + probe * (second.high >>> 0) + Math.floor(low / TWO_32)) % TWO_32;

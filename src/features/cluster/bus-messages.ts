@@ -1,5 +1,5 @@
 /**
- * Carries published messages between the workers and the thread of the cluster bus.
+ * Carries pub/sub messages between the workers and the cluster thread.
  *
  *   PUBLISH on a worker ──► a log with one reader ──► BusMessages.listen ──► other nodes
  *   other nodes ──► BusMessages.deliver ──► the event log of the workers
@@ -21,7 +21,7 @@ import { EVENT_LOG_BYTES, type PubsubMemory } from '../../engine/pubsub/pubsub-m
 import { SubscriptionRegistry } from '../../engine/pubsub/subscription-registry.ts';
 import type { Publication } from './bus/packet.ts';
 
-/** The shared memory of the log of messages for other nodes. */
+/** The shared memory of the event log that queues published messages for other nodes. */
 export interface BusLogMemory {
   log: EventLogMemory;
   doorbell: SharedArrayBuffer;
@@ -32,13 +32,16 @@ export function createBusLog(): BusLogMemory {
   return { log: createEventLog(1, EVENT_LOG_BYTES), doorbell: new SharedArrayBuffer(4) };
 }
 
-/** Opens the log of messages for other nodes. Its `wakeListeners` wakes the thread of the bus. */
+/** Opens the log of outgoing pub/sub messages. The log's `wakeListeners` wakes the cluster thread. */
 export function busLog({ log, doorbell }: BusLogMemory): EventLog {
   const bell = new Doorbell(new Int32Array(doorbell), 0);
   return new EventLog(log, 0, () => bell.ring());
 }
 
-/** The cluster thread's end of pub/sub: reads the messages for other nodes, and delivers the messages from them. */
+/**
+ * Pub/sub on the cluster thread: reads the messages to send to other nodes, and delivers the messages received from
+ * them.
+ */
 export class BusMessages {
   private readonly outgoing: EventLog;
   private readonly doorbell: Doorbell;
@@ -53,14 +56,14 @@ export class BusMessages {
   ) {
     this.outgoing = busLog(outgoing);
     this.doorbell = new Doorbell(new Int32Array(outgoing.doorbell), 0);
-    // This thread only publishes there, which needs no worker number of its own.
+    // The cluster thread only publishes to this log and never reads it, so it needs no worker number of its own.
     this.local = new EventLog(memory.log, 0, wakeWorker);
     this.registry = new SubscriptionRegistry(memory.registry, 0, maxWorkers, hashKey);
   }
 
   /**
-   * Calls `send` for each message of this node's clients. Calls `onLoss` if this thread fell a whole log behind and has
-   * skipped messages.
+   * Calls `send` for each message that this node's clients publish. Calls `onLoss` if the cluster thread fell behind by
+   * the whole capacity of the log and skipped messages.
    */
   listen(send: (publication: Publication) => void, onLoss: () => void): void {
     const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
@@ -76,7 +79,10 @@ export class BusMessages {
     });
   }
 
-  /** Gives a message of another node to the subscribers of this one. Returns false if there is no room for it. */
+  /**
+   * Delivers a message from another node to the local subscribers. Returns false if the message is too large for the
+   * event log or for the available memory.
+   */
   deliver({ isSharded, channel, message }: Publication): boolean {
     const bytes = channel.length + message.length;
     if (bytes > this.local.maxBytes || !hasRoomForBuffers(bytes)) return false;

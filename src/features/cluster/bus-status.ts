@@ -1,6 +1,6 @@
 /**
- * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the
- * topology table has the rest.
+ * Cluster bus statistics that change with every packet. The cluster thread republishes them ten times a second. The
+ * topology table stores the rest of the cluster state.
  */
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
@@ -9,7 +9,7 @@ import type { NodeRecord } from './bus/bus-types.ts';
 export type Contact = Pick<NodeRecord, 'pingSent' | 'pongReceived' | 'isConnected' | 'offset'>;
 
 export interface LinkReport {
-  /** The direction is `to` if this node has dialled the link. */
+  /** `to` for an outbound link (this node connected), `from` for an inbound link. */
   direction: 'to' | 'from';
   node: string;
   createdMs: number;
@@ -17,7 +17,7 @@ export interface LinkReport {
 }
 
 export interface BusStats {
-  /** The contact with each node, by node id. */
+  /** Ping and pong times, link state and replication offset of each node, by node ID. */
   contacts: Record<string, Contact | undefined>;
   links: LinkReport[];
   /** The number of packets of each type, in the order of PACKET_TYPES. */
@@ -31,14 +31,14 @@ export const NO_STATS: BusStats = { contacts: {}, links: [], sent: [], received:
 
 export interface BusStatusMemory {
   stats: SharedArrayBuffer;
-  /** One Int32: the number of link kills that are on their way to the cluster thread. */
+  /** One Int32: the number of DEBUG CLUSTERLINK KILL requests that the cluster thread has not executed yet. */
   linkKills: SharedArrayBuffer;
 }
 
-/** A node and its two links need 400 bytes. */
+/** Maximum size of the statistics as JSON. A node and its two links need 400 bytes. */
 const STATS_BYTES = 1 << 24;
 
-/** Creates the shared memory behind a `BusStatus`. */
+/** Creates the shared memory of a `BusStatus`. */
 export function createBusStatus(): BusStatusMemory {
   return { stats: createGrowingMemory(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
 }
@@ -73,8 +73,8 @@ export class BusStatus {
   }
 
   /**
-   * True while a DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and
-   * must not overtake it.
+   * True while a DEBUG CLUSTERLINK KILL has not reached the cluster thread yet. Published messages reach that thread by
+   * a shorter path, and must not overtake the request.
    */
   get expectsLinkKill(): boolean {
     return Atomics.load(this.linkKills, 0) > 0;

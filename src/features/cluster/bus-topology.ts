@@ -25,7 +25,8 @@ function clusterNode(record: NodeRecord): TopologyNode {
 }
 
 /**
- * Returns the content of the topology table for a view. It has no `shares` or `workers`, which belong to cluster-ports.
+ * Converts a view to the content of the topology table. `shares` and `workers` are empty, because only cluster-ports
+ * uses them.
  */
 export function busTopology({ currentEpoch, nodes, isUp, migrating, importing }: BusView): Topology {
   const bus = { isUp, migrating, importing };

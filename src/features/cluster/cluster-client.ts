@@ -9,10 +9,10 @@ declare module '../../engine/api/session/client-state.ts' {
   }
 }
 
-/** The command ASKING applies to no request, to the running one, or to the next one. */
+/** The request to which a client's ASKING applies: none, the current request, or the next request. */
 export const ASKING = { no: 0, now: 1, next: 2 } as const;
 
-/** Exists only once `clusterClient` was called for the connection. `reset` ends READONLY, but not ASKING. */
+/** Per-connection cluster state, created on demand by `clusterClient`. `reset` clears READONLY, but not ASKING. */
 export class ClusterClient extends ClientState {
   /** One of the values of ASKING. */
   asking: number = ASKING.no;
@@ -33,12 +33,12 @@ export function clusterClient(session: Session): ClusterClient {
   return session.states.cluster ?? session.addState('cluster', new ClusterClient());
 }
 
-/** Returns true if the client's ASKING has not been used up. */
+/** Returns true if the client's ASKING applies to the current or the next request. */
 export function isAsking({ states: { cluster } }: Session): boolean {
   return cluster !== undefined && cluster.asking !== ASKING.no;
 }
 
-/** Returns true if a replica may answer the client's reads. */
+/** Returns true if the client has sent READONLY, so a replica may serve its reads. */
 export function readsReplica({ states: { cluster } }: Session): boolean {
   return cluster?.readsReplica === true;
 }

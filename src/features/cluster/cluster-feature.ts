@@ -1,6 +1,6 @@
 /**
- * Defines two features: cluster mode, where the process is a node of a Redis Cluster, and cluster-ports, where its
- * workers look like nodes.
+ * Defines two features: cluster mode, in which the process is a node of a Redis Cluster, and cluster-ports, in which
+ * clients see each worker as a cluster node.
  */
 
 import { debugSubcommand } from '../../commands/server/debug-commands.ts';
@@ -45,7 +45,7 @@ declare module '../../server/threads/thread-messages.ts' {
 
 declare module '../../server/main/feature.ts' {
   interface MainFeatures {
-    /** It is set when the ports are open. */
+    /** Set before the data is loaded (`beforeLoad` in node/cluster-main.ts). */
     cluster?: ClusterMember;
   }
 }

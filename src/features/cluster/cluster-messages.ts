@@ -5,7 +5,7 @@ import type { BusRequest } from './bus-requests.ts';
 import type { ImportWork, MigrationRequest } from './slot-migration/migration-messages.ts';
 
 export type ClusterRequest =
-  /** Each order gets a reply. The orders of one EXEC come together. */
+  /** Each element of `orders` gets one reply. All cluster commands of one EXEC arrive in a single message. */
   { kind: 'cluster'; orders: BusRequest[] } | { kind: 'slot-migration'; request: MigrationRequest };
 
 export type ClusterToWorker =
@@ -13,7 +13,7 @@ export type ClusterToWorker =
    * Asks the worker to delete the keys of slots that this node has lost, or all data. It answers with `slots-dropped`.
    */
   | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
-  /** Asks the worker to do a step of an import. It answers with `import-worked`. */
+  /** Asks the worker to perform one step of a slot import. The worker replies with `import-worked`. */
   | { kind: 'import-work'; request: number; work: ImportWork };
 
 export type ClusterFromWorker =

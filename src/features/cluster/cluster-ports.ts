@@ -15,10 +15,16 @@ import { refuseStripedData } from '../nodes/striped-data.ts';
 import { WorkerNodes } from './commands/worker-nodes.ts';
 import { zoneOf } from './node/bus-settings.ts';
 
-/** cluster-announce-ip takes any text, and the table has a fixed size. */
+/**
+ * The address is truncated to this length, because cluster-announce-ip accepts any string and the topology table has a
+ * fixed size.
+ */
 const LONGEST_ADDRESS = 255;
 
-/** Gives the nodes their ports. Ends the server if its data set cannot be divided among them. */
+/**
+ * Creates the main-thread part that opens a port for each node. Terminates the server if the slot layout of its data
+ * set cannot be divided among the nodes.
+ */
 export function clusterPortsPart(acceptor: Acceptor): MainPart {
   refuseStripedData(acceptor);
   acceptor.listeners.useNodePorts(new ClusterPorts(acceptor.settings, acceptor.access, acceptor.memory.topology));
@@ -48,8 +54,8 @@ class ClusterPorts implements NodePorts {
   }
 
   /**
-   * Publishes a topology of `count` nodes whose ports follow these main ports. A port of 0 means that there is no such
-   * port.
+   * Publishes a topology of `count` nodes whose ports are derived from the main ports `port` and `tlsPort`. A value of
+   * 0 means that the server has no such port.
    */
   publish(count: number, port: number, tlsPort: number): void {
     const { settings } = this;

@@ -16,15 +16,18 @@ import { SlotTable } from './redirects/slot-table.ts';
 import type { SlotView } from './redirects/slot-view.ts';
 import { doImportWork } from './slot-migration/import-work.ts';
 
-/** What the commands of cluster mode see of their worker. */
+/** The worker's cluster state, as command handlers access it through `server.features.cluster`. */
 export interface ClusterContext {
   readonly view: SlotView;
   readonly status: BusStatus;
-  /** Parks the session until the cluster thread has carried out `order`. */
+  /** Sends the request to the cluster thread, and parks the session until that thread has executed it. */
   ask(session: Session, order: BusRequest): void;
 }
 
-/** Creates the part, lets the slot table decide about the worker's commands, and sets `server.features.cluster`. */
+/**
+ * Creates the worker part of cluster mode, installs the slot-based placement in the engine, and sets
+ * `server.features.cluster`.
+ */
 export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   const { start, server, control } = worker;
   const memory = start.features.cluster!;
@@ -40,7 +43,7 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   };
   return {
     messages,
-    // The master of a cluster node is in nodes.conf.
+    // CONFIG REWRITE must not write replicaof: a cluster node stores its master in nodes.conf.
     rewrittenSettings: { replicaof: '' },
     restoreClient(session, { cluster }) {
       if (cluster !== undefined) Object.assign(clusterClient(session), cluster);
@@ -49,8 +52,8 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
 }
 
 /**
- * Returns the function that sends orders. Those of one EXEC leave in one message, so that no packet of another node
- * comes between them.
+ * Returns the function that sends requests to the cluster thread. The requests of one EXEC are sent in a single
+ * message, so that no packet from another node is processed between them.
  */
 function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
   const unsent = new Map<number, BusRequest[]>();

@@ -1,14 +1,14 @@
 /**
- * Keeps foreign web pages from using the server through the browser of somebody who can reach it.
+ * Prevents cross-origin web pages from using the server through the browser of a user who can reach it.
  *
- * - A page of another site can send simple requests: forms, images, links. Browsers name its origin in headers, but not
- *   always. So requests that run commands also need something that such a page cannot send without being asked for
- *   permission, which this server never gives.
- * - A page can change the address behind its own name to that of this server (DNS rebinding). Then the browser takes
- *   the server for a part of the page's site. This helps only where no password is needed. So without one, the server
- *   must be reached by an address, or by a name for which no stranger can answer. A neighbour in the local network can:
- *   for `.local` (mDNS), for a name without a dot (LLMNR, NetBIOS), and for `.lan` and `.home.arpa`, where routers
- *   enter the names that devices give themselves.
+ * - Cross-site request forgery (CSRF): any page can send CORS "simple requests", such as forms, images and links.
+ *   Browsers usually, but not always, report the page's origin in headers. Requests that run commands must therefore
+ *   also carry a secret or a header that requires a CORS preflight, which this server never grants.
+ * - DNS rebinding: a page can point its own host name at this server's address, so that the browser treats the server
+ *   as same-origin. The attack works only where no password is required. In that case the Host header must be an IP
+ *   address, or a name that an attacker cannot answer for. An attacker on the local network can answer for `.local`
+ *   (mDNS), for names without a dot (LLMNR, NetBIOS), and for `.lan` and `.home.arpa`, where routers register the names
+ *   that devices choose for themselves.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -20,8 +20,8 @@ const PUBLIC_NAME =
 const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc))$/;
 
 /**
- * Returns why a request is refused, or null. `isOpen` means that the default user, or the user of the request, has no
- * password.
+ * Checks the Origin, Sec-Fetch-Site and Host headers against CSRF and DNS rebinding. Returns the reason to reject the
+ * request, or null. `isOpen` means that the default user, or the user of the request, has no password.
  */
 export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
   const { origin, host = '' } = headers;
@@ -29,13 +29,13 @@ export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): stri
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return FOREIGN;
   if (origin !== undefined) {
     const from = origin.slice(origin.indexOf('://') + 3);
-    // A proxy in front of the server may rename the host, and a foreign page cannot send its header.
+    // A reverse proxy may rewrite Host. X-Forwarded-Host is safe to accept, because a cross-origin page cannot set it.
     if (from !== host && from !== headers['x-forwarded-host']) return FOREIGN;
   }
   return isOpen && !isPrivate(host) ? PUBLIC_NAME : null;
 }
 
-/** Most requests have the same host as the last one. */
+/** Caches the last accepted Host header, because most requests repeat it. */
 let lastPrivate = 'localhost';
 
 function isPrivate(host: string): boolean {
@@ -46,12 +46,15 @@ function isPrivate(host: string): boolean {
 }
 
 /**
- * Returns the proof that a request lacks to run commands, or null. `hasPasswordInUrl` means that the request's `_token`
- * is, or has yet to be shown to be, a real password. Any page can put some other token into the address of an image.
+ * Checks that a request that runs commands cannot be a CORS simple request: it needs a Bearer token, a password in the
+ * URL, or a JSON content type. Returns the reason to reject the request, or null.
+ *
+ * `hasPasswordInUrl` means that `_token` is a real password, or will still be verified as one. A token that is not a
+ * secret proves nothing, because any page can put it into an image URL.
  */
 export function findUnproven(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
   const { authorization } = headers;
-  // Browsers add Basic credentials by themselves, so they prove nothing.
+  // Browsers attach cached Basic credentials automatically, so Basic authentication does not rule out CSRF.
   const hasProof = authorization === undefined ? hasPasswordInUrl : /^bearer /i.test(authorization);
   return hasProof || headers['content-type']?.startsWith('application/json') === true ? null : NO_PROOF;
 }

@@ -1,4 +1,4 @@
-/** Writes commands as RESP frames, which have the form of replies: arrays of bulk strings. */
+/** Encodes commands as RESP arrays of bulk strings. Replies use the same encoding, so a ReplyWriter can write them. */
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 export type CommandArgument = string | number | Buffer;

@@ -1,6 +1,6 @@
 /**
- * Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no
- * text.
+ * Parses and validates commands sent as JSON: arrays of strings and numbers. `{"base64":"…"}` represents a binary
+ * argument.
  */
 
 import type { CommandDirectory, CommandInfo } from '../../engine/api/spec/command-info.ts';
@@ -8,20 +8,24 @@ import type { CommandArgument, CommandWords } from './command-frames.ts';
 
 const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
 const NO_COMMANDS = 'ERR the body must be a JSON array of commands';
-/** These commands do not have exactly one reply, or change the form of all replies. */
+/**
+ * Commands that are rejected over HTTP, because they do not send exactly one reply or they change the reply protocol.
+ */
 const REFUSED: ReadonlySet<string> = new Set([
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
   ...['monitor', 'hello', 'client|reply', 'psync', 'sync', 'replconf'],
 ]);
-/** Names are remembered up to this number: clients could send endless ways to write one. */
+/** The size limit of the command name cache. Without a limit, clients could fill it with case variants of a name. */
 const MAX_NAMES = 2000;
 
-/** Matches every number that a double might not give back as it was written, and some strings. */
+/**
+ * Matches every number that might not survive a round trip through a double unchanged. It also matches some strings.
+ */
 const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
 
 /**
- * Returns undefined if the body is not JSON. A number in an array that might lose digits becomes the string with which
- * it was written.
+ * Parses a request body, or returns undefined if it is not valid JSON. A number in an array that might lose digits is
+ * returned as a string with its source text.
  */
 export function parseJson(body: Buffer): unknown {
   try {
@@ -37,7 +41,7 @@ function keepDigits(this: unknown, _name: string, value: unknown, context?: { so
   return typeof value === 'number' && Array.isArray(this) ? context!.source : value;
 }
 
-/** Returns the commands of a batch, or an error. */
+/** Validates the parsed body of a pipeline or transaction. Returns its commands, or an error message. */
 export function readBatch(value: unknown, table: CommandDirectory): CommandWords[] | string {
   if (!Array.isArray(value) || value.length === 0) return NO_COMMANDS;
   for (const command of value) {
@@ -47,7 +51,10 @@ export function readBatch(value: unknown, table: CommandDirectory): CommandWords
   return value;
 }
 
-/** Checks a command and returns an error, or null. Changes the array: each word becomes a CommandArgument. */
+/**
+ * Validates a parsed command, and converts each element to a CommandArgument in place. Returns an error message, or
+ * null.
+ */
 export function checkWords(words: unknown): string | null {
   if (!Array.isArray(words) || words.length === 0) return NO_COMMAND;
   for (let i = 0; i < words.length; i++) {
@@ -67,13 +74,13 @@ function readBytes(word: unknown): Buffer | null {
 
 const known = new Map<string, CommandInfo>();
 
-/** Returns the error for a command that a request cannot run, or null. */
+/** Returns an error message if the command is not available over HTTP, otherwise null. */
 export function findRefused(words: readonly CommandArgument[], table: CommandDirectory): string | null {
   const name = String(words[0]);
   let command = known.get(name) ?? null;
   if (command === null) {
     command = table.byName(name);
-    // The command itself will fail.
+    // An unknown command is passed on, so that the dispatcher replies with the usual error.
     if (command === null) return null;
     if (known.size < MAX_NAMES) known.set(name, command);
   }

@@ -1,15 +1,15 @@
-/** Reads user names and passwords in HTTP requests. */
+/** Parses user names and passwords from HTTP requests. */
 import { DEFAULT_USER } from '../../engine/acl/users.ts';
 
-/** A user name and a password, both in latin1, as they came. */
+/** A user name and a password as received, in latin1 (one character per byte). */
 export interface Credentials {
   name: string;
   password: string;
 }
 
 /**
- * Parses the Authorization header, and returns null if it is not valid. A Bearer token is `name:password`, or the
- * password of the default user. A token whose part before the colon is no user (`isUser`) is a password as a whole.
+ * Parses a Basic or Bearer Authorization header. Returns null if the header is invalid. A Bearer token is
+ * `name:password`, or the password of the default user; see `readToken`.
  */
 export function readCredentials(authorization: string, isUser: (name: string) => boolean): Credentials | null {
   const blank = authorization.indexOf(' ');
@@ -22,7 +22,10 @@ export function readCredentials(authorization: string, isUser: (name: string) =>
   return colon < 0 ? null : { name: text.slice(0, colon) || DEFAULT_USER, password: text.slice(colon + 1) };
 }
 
-/** Splits `name:password` if `isUser` knows the name. Any other token is the password of the default user. */
+/**
+ * Splits the token as `name:password` if `isUser(name)` is true. Otherwise the whole token is the password of the
+ * default user.
+ */
 export function readToken(token: string, isUser: (name: string) => boolean): Credentials {
   const colon = token.indexOf(':');
   const name = token.slice(0, Math.max(colon, 0));

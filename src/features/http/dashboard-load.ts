@@ -1,9 +1,9 @@
 /**
- * The load that the dashboard's own requests cause, so that its charts can leave it out. INFO and the metrics count
- * these requests like all others: any client can claim to be the dashboard.
+ * Counts the load caused by the dashboard's own requests, so that its charts can exclude that load. INFO and the
+ * metrics still include these requests, because any client can claim to be the dashboard.
  *
- * The worker reads its own statistics before and after such a request, so other commands pay nothing. A command that
- * has to wait runs later, and counts as load.
+ * The worker reads its own statistics before and after each dashboard request, so other commands have no overhead. A
+ * dashboard command that has to wait runs after the second reading, and therefore counts as ordinary load.
  *
  *   Int32 lock │ Float64: COUNTS │ the buckets of one latency histogram │ calls and errors of each command
  */
@@ -22,7 +22,7 @@ const COMMANDS_AT = LATENCY_AT + BUCKETS;
 const WORDS = COMMANDS_AT + 2 * COMMAND_CAPACITY;
 const LOCK = 0;
 
-/** One worker's access to the counts, which all workers share in `memory`. Changes take its lock; readings do not. */
+/** One worker's accessor for the counters that all workers share in `memory`. Updates take the lock; reads do not. */
 export class DashboardLoad {
   private readonly server: ServerContext;
   private readonly lock: Int32Array;
@@ -48,14 +48,14 @@ export class DashboardLoad {
     unlockWord(this.lock, LOCK);
   }
 
-  /** Counts bytes of replies, or connections. A negative amount stands for a connection that has ended. */
+  /** Adds `amount` to the dashboard's reply bytes or connection count. A closed connection is a negative amount. */
   add(name: 'sent' | 'clients', amount: number): void {
     lockWord(this.lock, LOCK);
     this.words[COUNTS[name]] += amount;
     unlockWord(this.lock, LOCK);
   }
 
-  /** Returns the server's totals without the dashboard's part. */
+  /** Returns the server's totals minus the load caused by the dashboard. */
   totals(): Totals {
     const { server, words } = this;
     const { counters, commandStats } = server;
@@ -77,7 +77,7 @@ export class DashboardLoad {
     };
   }
 
-  /** Returns the calls and errors of the dashboard, by the name that INFO commandstats has for the command. */
+  /** Returns the dashboard's call and error counts, keyed by the command's name in INFO commandstats. */
   commands(): Record<string, [calls: number, errors: number]> {
     const counts: Record<string, [number, number]> = {};
     for (const { id, shownName } of this.server.commands.byId) {
@@ -87,7 +87,7 @@ export class DashboardLoad {
     return counts;
   }
 
-  /** Returns this thread's statistics of the commands `ids`, in the layout of the shared words. */
+  /** Returns this thread's counters for the commands `ids`, in the same layout as the shared counters. */
   private threadCounts(ids: readonly number[]): Float64Array {
     const { ownCounters, commandStats, latencyHistograms } = this.server;
     const counts = new Float64Array(WORDS);

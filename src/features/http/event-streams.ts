@@ -13,9 +13,9 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-/** Proxies cut connections on which nothing comes. */
+/** The interval between keep-alive comment lines. Proxies close connections that stay idle. */
 const COMMENT_MS = 25_000;
-/** Replies that have waited become events in parts of about this size. */
+/** Buffered replies are converted to events in chunks of about this size. */
 const PART_BYTES = 64 * 1024;
 const NEXT_LINE = Buffer.from('\ndata: ');
 const EVENT_END = Buffer.from('\n\n');
@@ -27,7 +27,7 @@ const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 
 export function streamEvents(exchange: HttpExchange): void {
   const words = exchange.pathWords();
   if (words === null) return;
-  // Clients send an empty command in the body.
+  // Discard the request body, in which clients send an empty command.
   exchange.request.resume();
   exchange.client.run([words], new EventStream(exchange));
 }
@@ -35,11 +35,13 @@ export function streamEvents(exchange: HttpExchange): void {
 class EventStream implements ReplySink {
   private readonly exchange: HttpExchange;
   private hasBegun = false;
-  /** The bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */
+  /**
+   * The number of reply bytes whose events the client has not read yet. They count towards client-output-buffer-limit.
+   */
   private kept = 0;
   /**
-   * Replies that came while the response was full, from `laterStart` on. As events they would take many times their
-   * size of the heap.
+   * Replies that arrived while the response was under backpressure; the unsent ones start at `laterStart`. They are
+   * buffered as RESP, because as events they would use many times more heap.
    */
   private later = new ReplyWriter(1024);
   private laterStart = 0;
@@ -55,7 +57,9 @@ class EventStream implements ReplySink {
     return false;
   }
 
-  /** Writes replies as events. Returns false if the response is full; `continue` is called when it has drained. */
+  /**
+   * Writes replies as events. Returns false on backpressure; `continue` is then called when the response has drained.
+   */
   private write(buf: Buffer, start: number, end: number): boolean {
     const { response } = this.exchange;
     const events = decodeReplies(buf.subarray(start, end), { encoding: 'utf8' });
@@ -102,7 +106,10 @@ class EventStream implements ReplySink {
   }
 }
 
-/** Returns a reply as an event. A line end in a message begins another line with `data:`, as the format demands. */
+/**
+ * Encodes a reply as an event. After a line break in a message, the next line starts with `data:` again, as the
+ * server-sent events format requires.
+ */
 function eventBytes({ kind, text, items }: Reply): Buffer {
   const bytes = Buffer.from(
     kind === 'array' ? items.map((item) => item.text).join(',') : text === 'OK' ? '"OK"' : text,

@@ -3,15 +3,16 @@ import { failedChecks } from '../../engine/stats/health.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 /**
- * Answers 200, which shows that the process serves requests. It depends on no data and no other node, because a restart
- * would repair neither.
+ * The liveness probe: always responds with 200, which shows that the process serves requests. It does not check the
+ * data or other nodes, because a restart would repair neither.
  */
 export function answerLiveness(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain', 'ok\n');
 }
 
 /**
- * Answers 200 if the server can do its job now. Otherwise it answers 503, with a line `reason: text` for each reason.
+ * The readiness probe: responds with 200 if all health checks pass, otherwise with 503 and one `reason: text` line per
+ * failed check.
  */
 export function answerReadiness(exchange: HttpExchange): void {
   const lines = failedChecks(exchange.client.server).map(({ reason, text }) => `${reason}: ${text}\n`);

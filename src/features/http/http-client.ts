@@ -1,9 +1,10 @@
 /**
- * The client behind one HTTP connection. It keeps a session with the user of the last request, so that the next one has
- * nothing to set up.
+ * The state of one HTTP connection. The session of the last request stays open, so that the next request by the same
+ * user does not have to connect and authenticate again.
  *
- * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH,
- * an open MULTI, RESET) ends it, and so does another user, or a change of the user's password or rights.
+ * HTTP requests must be independent of each other. The session is therefore closed when a request leaves state in it
+ * (SELECT, WATCH, an open MULTI, RESET), when a request names a different user, and when the user's password or
+ * permissions change.
  */
 
 import type { Socket } from 'node:net';
@@ -24,22 +25,22 @@ import type { HttpExchange } from './http-exchange.ts';
 
 const frames = new ReplyWriter(64 * 1024);
 
-/** A client that sends more requests before it gets an answer is disconnected. */
+/** The maximum number of queued (pipelined) requests per connection. A client that exceeds it is disconnected. */
 const MAX_WAITING = 1000;
-/** The waiting requests of a client that has not logged in may use this much of the heap. */
+/** The heap limit for the queued requests of a client that has not authenticated. */
 const MAX_ANONYMOUS_WAITING_BYTES = 64 * 1024;
 
 /**
- * The rest of a longer request of the dashboard counts as load, because a measured one does not pause for other
- * clients.
+ * Limits on the part of a dashboard request that is measured as the dashboard's own load. The remainder counts as
+ * ordinary load. The limits exist because a request does not yield to other clients while it is measured.
  */
 const MAX_MEASURED_MS = 50;
 const MAX_MEASURED_COMMANDS = 2000;
 const DASHBOARD_LIBRARY = 'skein-dashboard';
 
 /**
- * node:http keeps its parser on the socket. If `onIncoming` returns this value, the parser ends its run as it does for
- * an upgrade.
+ * node:http stores its parser on the socket. If `onIncoming` returns this value, the parser stops parsing the current
+ * buffer, as it does for a protocol upgrade.
  */
 const STOP_PARSING = 2;
 type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
@@ -47,38 +48,44 @@ type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
 const NO_PASSWORD = 'NOAUTH Authentication required.';
 export const TOO_MANY_CLIENTS = 'ERR max number of clients reached';
 
-/** The heap memory for waiting requests, before and after the login. */
+/** The heap budgets for queued requests, before and after authentication. */
 export interface RequestBudgets {
   readonly anonymous: HeapBudget;
   readonly users: HeapBudget;
 }
 
-/** Has its requests answered one at a time, in order. It disconnects a client whose waiting requests pass a limit. */
+/**
+ * Processes the requests of a connection one at a time, in order. Disconnects the client if its queued requests exceed
+ * a limit.
+ */
 export class HttpClient implements ReplySink {
   readonly socket: Socket;
   readonly figures: Figures;
   private readonly worker: HttpWorker;
   private connection: CommandConnection | null = null;
-  /** The sink of the request that is being answered. */
+  /** Receives the command replies for the current request. */
   private sink: ReplySink | null = null;
-  /** The Authorization header with which the session began. */
+  /** The Authorization header (or URL token) with which the session was opened. */
   private authorization = '';
   private user: User | null = null;
-  /** The passwords of `user` when the session began. The array is replaced with each change of the user. */
+  /**
+   * The passwords of `user` when the session was opened. Every change to the user replaces this array, so comparing its
+   * identity detects changes.
+   */
   private passwords: readonly string[] = [];
-  /** True if the dashboard has sent the current request for itself, and if it has sent any request of the session. */
+  /** Whether the current request, and whether any request of the session, is one of the dashboard's own requests. */
   private isDashboardRequest = false;
   private isDashboardSession = false;
   private isBusy = false;
   private isClosed = false;
   /** The requests that arrived while an earlier one was being answered. */
   private waiting: Denque<HttpExchange> | null = null;
-  /** The heap memory of the waiting requests. */
+  /** Tracks the heap memory used by the queued requests. */
   private readonly account: HeapAccount;
   private readonly budgets: RequestBudgets;
   private readonly answer: (exchange: HttpExchange) => void;
 
-  /** `answer` gets the requests. Each must end with a call of `finish`. */
+  /** `answer` handles each request, and must cause `finish` to be called for it. */
   constructor(
     socket: Socket,
     worker: HttpWorker,
@@ -94,9 +101,9 @@ export class HttpClient implements ReplySink {
     this.answer = answer;
   }
 
-  // ---- requests, one after the other
+  // ---- request queue
 
-  /** Has the request answered as soon as all earlier ones have been. */
+  /** Handles the request now, or queues it until all earlier requests have been answered. */
   begin(exchange: HttpExchange): void {
     if (this.socket.destroyed) return this.disconnect();
     if (this.isBusy) return this.enqueue(exchange);
@@ -110,7 +117,10 @@ export class HttpClient implements ReplySink {
     else if (this.reserve(exchange, exchange.heapBytes)) waiting.push(exchange);
   }
 
-  /** Reserves `bytes` until the request is answered. Returns false, and disconnects the client, if that is too much. */
+  /**
+   * Reserves `bytes` of heap until the request is answered. If a limit is exceeded, disconnects the client and returns
+   * false.
+   */
   reserve(exchange: HttpExchange, bytes: number): boolean {
     const { account } = this;
     const isAnonymous = !this.hasLoggedIn && !this.server.users.isOpen;
@@ -126,22 +136,23 @@ export class HttpClient implements ReplySink {
 
   private disconnect(): void {
     this.socket.destroy();
-    // Node.js would parse the rest of its read, which can be thousands of requests, and keep them until all other
-    // sockets have been read.
+    // Stop the parser. Otherwise Node.js would parse the rest of the read buffer, possibly thousands of requests, and
+    // retain them until all other sockets have been read.
     const { parser } = this.socket as ParsedSocket;
     if (parser) parser.onIncoming = () => STOP_PARSING;
   }
 
   /**
-   * Ends an answered request. The next one waits until the system has taken the response, so unread responses do not
-   * pile up.
+   * Completes an answered request. The next request starts only after the response has been handed to the operating
+   * system, so unread responses do not accumulate.
    */
   finish(exchange: HttpExchange): void {
     this.sink = null;
     if (!this.isClosed) this.account.release(exchange.reservedBytes);
     const { response } = exchange;
     const { connection } = this;
-    // The next request may begin before the next tick, and must then keep the session that it has opened.
+    // Close a session that the request has modified. The next request may open a new session before the next tick, and
+    // that session must not be closed.
     if (connection !== null && !isClean(connection.session, this.user))
       process.nextTick(() => this.connection === connection && this.leave());
     if (response.writableLength > 0) response.once('finish', () => this.answerNext());
@@ -152,11 +163,12 @@ export class HttpClient implements ReplySink {
     const next = this.waiting?.shift();
     this.isBusy = next !== undefined;
     if (next === undefined) return;
-    // The next request waits for a later turn: replies are being sent now, and no command may run meanwhile.
+    // Defer the next request to a later event loop turn: replies are being flushed now, and no command may run during
+    // the flush.
     setImmediate(() => this.isClosed || this.answer(next));
   }
 
-  /** Releases the memory and the session. Call it when the HTTP connection has ended. */
+  /** Releases the reserved memory and closes the session. Call it when the HTTP connection has closed. */
   close(): void {
     this.isClosed = true;
     this.waiting = null;
@@ -166,7 +178,7 @@ export class HttpClient implements ReplySink {
 
   // ---- the session
 
-  /** True if a request of this connection has ever had a user. */
+  /** True if any request on this connection has authenticated successfully. */
   get hasLoggedIn(): boolean {
     return this.user !== null;
   }
@@ -176,8 +188,8 @@ export class HttpClient implements ReplySink {
   }
 
   /**
-   * Returns true if the session is that of a request with this header or token, is as new, and the user has not changed
-   * since it began.
+   * Returns true if the open session can be reused: it was opened with the same Authorization header or token, it is
+   * still in its initial state, and its user has not been modified since.
    */
   isEntered(authorization: string): boolean {
     this.worker.server.users.sync();
@@ -187,8 +199,8 @@ export class HttpClient implements ReplySink {
   }
 
   /**
-   * Begins a session. Returns null, or the error. `credentials` are those in `authorization`, which is '' for the
-   * default user.
+   * Closes the current session and opens a new one. Returns an error message, or null on success. `credentials` were
+   * parsed from `authorization`, which is '' for the default user.
    */
   enter(authorization: string, credentials: Credentials | null): string | null {
     this.leave();
@@ -212,7 +224,7 @@ export class HttpClient implements ReplySink {
     return authenticate(session, name, Buffer.from(password, 'latin1'), 'HTTP') ? null : WRONG_PASSWORD;
   }
 
-  /** The current session. It exists only after `enter`. */
+  /** The current session. Valid only after `openSession` has succeeded. */
   get session(): Session {
     return this.connection!.session;
   }
@@ -223,7 +235,8 @@ export class HttpClient implements ReplySink {
     if (this.connection === null) return sink.onClosed();
     this.sink = sink;
     if (!this.isDashboardRequest || commands.length > MAX_MEASURED_COMMANDS) return this.send(commands);
-    // A batch that takes too long goes on in a later turn, where it is not measured. So each command is a batch.
+    // Send the commands one at a time, because a batch that runs too long continues in a later event loop turn, where
+    // it would not be measured.
     const endMs = this.server.uptimeMs() + MAX_MEASURED_MS;
     let sent = 0;
     this.figures.dashboardLoad.measure(commands, () => {
@@ -238,7 +251,8 @@ export class HttpClient implements ReplySink {
   }
 
   /**
-   * Notes whether the current request is one that the dashboard leaves out of its charts. The session must have begun.
+   * Records whether the current request is one of the dashboard's own, which its charts exclude. Requires an open
+   * session.
    */
   recordSender(isDashboard: boolean): void {
     this.isDashboardRequest = isDashboard;
@@ -255,12 +269,12 @@ export class HttpClient implements ReplySink {
     this.isDashboardSession = false;
   }
 
-  /** Reports that the client has taken `bytes` of the replies. See `CommandConnection.taken`. */
+  /** Reports that the HTTP client has consumed `bytes` of the replies. See `CommandConnection.taken`. */
   taken(bytes: number): void {
     this.connection?.taken(bytes);
   }
 
-  /** Ends the session. The next request begins another one. */
+  /** Closes the session. The next request opens a new one. */
   readonly leave = (): void => {
     const { connection } = this;
     this.forgetSession();
@@ -274,7 +288,7 @@ export class HttpClient implements ReplySink {
     try {
       return this.sink === null || this.sink.onReplies(buf, start, end);
     } catch (error) {
-      // The error must not escape, because other clients' replies are being sent, too.
+      // Do not rethrow: the caller is also flushing the replies of other clients.
       this.server.control.log(`An HTTP answer has failed: ${isError(error) ? error.stack : error}`);
       this.socket.destroy();
       return true;
@@ -289,7 +303,10 @@ export class HttpClient implements ReplySink {
   }
 }
 
-/** Returns true if the next request cannot see anything of the last one. */
+/**
+ * Returns true if the session is in its initial state, so the next request cannot observe any state of the previous
+ * one.
+ */
 function isClean(session: Session, user: User | null): boolean {
   return (
     session.user === user &&

@@ -1,4 +1,4 @@
-/** One HTTP request and its response, as the routes see them. */
+/** One HTTP request and its response, as passed to the route handlers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isGranted, joinBuffers } from '../../../native-free-shm/system-room.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -10,14 +10,17 @@ import type { BodyHolder } from './incoming-request.ts';
 const JSON_TYPE = 'application/json';
 const NO_BYTES = Buffer.alloc(0);
 /**
- * The objects of a request and its response take about this much of the heap, and so does each name and value of a
- * header.
+ * Estimated heap overhead of a request with its response object, of each header name or value, and of each buffered
+ * body chunk.
  */
 const REQUEST_HEAP_BYTES = 2048;
 const HEADER_HEAP_BYTES = 64;
 const CHUNK_HEAP_BYTES = 256;
 
-/** Must end by `send`, `end` or one of their relatives, because the connection's next request waits for that. */
+/**
+ * The handler must complete the exchange with `send`, `sendJson`, `fail`, `redirect` or `end`, because the connection's
+ * next request waits until then.
+ */
 export class HttpExchange implements BodyHolder {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -40,13 +43,13 @@ export class HttpExchange implements BodyHolder {
     this.query = mark < 0 ? '' : url.slice(mark + 1);
   }
 
-  /** An estimate of the heap memory that the request takes while it waits. */
+  /** An estimate of the heap memory that the request uses while it is queued. */
   get heapBytes(): number {
     const bytes = REQUEST_HEAP_BYTES + this.path.length + this.query.length;
     return this.request.rawHeaders.reduce((sum, text) => sum + HEADER_HEAP_BYTES + text.length, bytes);
   }
 
-  /** Runs a part of the answer. What it throws becomes status 500. */
+  /** Runs one step of the request handler. An exception or a rejected promise becomes a response with status 500. */
   attempt(part: () => void | Promise<void>): void {
     const fail = (error: unknown): void => this.fail(500, `ERR ${isError(error) ? error.message : error}`);
     try {
@@ -56,9 +59,11 @@ export class HttpExchange implements BodyHolder {
     }
   }
 
-  // ---- the user
+  // ---- URL and authentication
 
-  /** Returns the decoded words of the path. If they are not valid, it answers with an error and returns null. */
+  /**
+   * Returns the percent-decoded path segments. If the encoding is invalid, responds with status 400 and returns null.
+   */
   pathWords(): string[] | null {
     const words = this.path.slice(1).split('/');
     if (!this.path.includes('%')) return words;
@@ -70,19 +75,19 @@ export class HttpExchange implements BodyHolder {
     }
   }
 
-  /** The token in the query, which Upstash allows. */
+  /** The `_token` query parameter, which Upstash accepts instead of an Authorization header, or ''. */
   private get queryToken(): string {
     return this.query.includes('_token=') ? (new URLSearchParams(this.query).get('_token') ?? '') : '';
   }
 
-  /** True if the query has a token, be it right or wrong. */
+  /** True if the query contains a `_token`, whether or not it is valid. */
   get hasQueryToken(): boolean {
     return this.queryToken !== '';
   }
 
   /**
-   * Enters a session of the user whom the request names. If that is not possible, it answers with an error and returns
-   * false.
+   * Authenticates the request, and opens or reuses a session for its user. On failure, responds with status 401 (or 503
+   * if there are too many clients) and returns false.
    */
   enter(): boolean {
     const { client } = this;
@@ -107,7 +112,10 @@ export class HttpExchange implements BodyHolder {
     return !this.isFinished && this.client.reserve(this, CHUNK_HEAP_BYTES + bytes);
   }
 
-  /** Reads the whole body. Answers itself if it is too long, and ends if the client does. */
+  /**
+   * Reads the whole body and passes it to `take`. Responds with status 413 instead if the body exceeds http-max-body,
+   * or with 503 if no buffer can be allocated. `take` is not called if the client disconnects first.
+   */
   readBody(take: (body: Buffer) => void): void {
     const { request } = this;
     const max = this.client.server.settings.number('http-max-body');
@@ -140,8 +148,8 @@ export class HttpExchange implements BodyHolder {
   send(status: number, type: string, body: string | Buffer): void {
     if (this.isFinished) return;
     const headers = ['Content-Type', type, 'Content-Length', String(Buffer.byteLength(body))];
-    // With Upstash, a client sends the token of its last write, and a replica waits for that write. Here all threads
-    // read the same memory.
+    // An Upstash client sends the sync token of its last write, so that a replica can wait for that write. Here all
+    // threads read the same memory, so a constant token is enough.
     if (this.request.headers['upstash-sync-token'] !== undefined)
       headers.push('Upstash-Sync-Token', this.client.server.runId);
     this.response.writeHead(status, headers);
@@ -152,7 +160,7 @@ export class HttpExchange implements BodyHolder {
     this.send(status, JSON_TYPE, text);
   }
 
-  /** Answers with an error, or breaks the response off if its head has been sent. */
+  /** Responds with a JSON error. If the headers have already been sent, aborts the response instead. */
   fail(status: number, error: string): void {
     const { response } = this;
     if (response.headersSent) return void response.destroy();

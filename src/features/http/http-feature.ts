@@ -1,6 +1,6 @@
 /**
- * The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at
- * any time.
+ * The HTTP feature: metrics, REST commands and the dashboard. It is always enabled, because CONFIG SET can open its
+ * port at any time.
  */
 
 import type { AddressInfo } from 'node:net';
@@ -38,7 +38,7 @@ export const HTTP: Feature = {
   main: async () => ({ createMemory: () => ({ http: createHttpMemory() }), createPart: () => ({}) }),
   async worker(worker) {
     const { server, settings, clients, handshakes, start } = worker;
-    // HttpSockets loads the HTTP server only when there is a port.
+    // HttpSockets loads the HTTP server only if http-port is set.
     const sockets = new HttpSockets({
       server,
       handshakes,

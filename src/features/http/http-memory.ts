@@ -1,12 +1,12 @@
 /**
- * The shared memory of the dashboard's figures. Nothing writes to it without an HTTP port, so the system then gives it
- * no pages.
+ * The shared memory for the dashboard's statistics. Without an HTTP port nothing writes to it, so the operating system
+ * allocates no physical pages for it.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The time between two samples of the history. */
 export const HISTORY_STEP_MS = 4000;
-/** Each part has this size, which is enough for its numbers and lets `sparseBytes` keep it out of huge pages. */
+/** The size of each buffer: large enough for its contents, and for `sparseBytes` to exclude it from huge pages. */
 const PART_BYTES = 128 * 1024;
 
 export interface HttpMemory {
@@ -16,7 +16,7 @@ export interface HttpMemory {
   readonly dashboardLoad: SharedArrayBuffer;
 }
 
-/** Returns new, zeroed memory. Call it once per server, so that all workers share the same figures. */
+/** Allocates the zeroed buffers. Call it once per server, so that all workers share the same statistics. */
 export function createHttpMemory(): HttpMemory {
   return { history: sparseBytes(PART_BYTES), dashboardLoad: sparseBytes(PART_BYTES) };
 }

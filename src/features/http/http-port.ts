@@ -3,7 +3,7 @@
  *
  *   socket ──► adopt ──► node:http ──► HttpExchange ──► guard ──► route ──► HttpClient ──► commands, on this thread
  *
- * It does not listen itself: the worker gives it connections that somebody has accepted.
+ * It does not listen on a port: the worker passes it connections that have already been accepted.
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -20,28 +20,34 @@ import { findRoute, type Route } from './http-routes.ts';
 import { IncomingRequest } from './incoming-request.ts';
 import { LoadHistory } from './load-history.ts';
 
-/** The timeouts for a slow client: until its headers are here, and until the whole request is here. */
+/** The timeouts for receiving a request's headers, and for receiving the whole request. */
 const HEADERS_MS = 10_000;
 const REQUEST_MS = 300_000;
-/** This is longer than clients and proxies keep an idle connection, so that they do not send into a closed one. */
+/**
+ * The keep-alive timeout. It is longer than that of clients and proxies, so they do not reuse a connection that the
+ * server has closed.
+ */
 const IDLE_MS = 75_000;
 const CHECK_MS = 2000;
 const MAX_HEADER_BYTES = 16 * 1024;
-/** Node.js keeps two strings for each header, however short it is. */
+/** Limits the number of headers, because Node.js stores two strings per header, however short the header is. */
 const MAX_HEADERS = 128;
 /**
- * Node.js keeps the headers of an unfinished request, so a connection can take up to 64 KiB of the heap without a
- * login.
+ * The maximum number of unauthenticated connections. Node.js buffers the headers of an incomplete request, so each such
+ * connection can use up to 64 KiB of heap.
  */
 const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
 
-/** Owns the adopted sockets until they close. With too many that have not logged in, it drops the oldest of those. */
+/**
+ * Owns the adopted sockets until they close. If too many are unauthenticated, it closes the oldest unauthenticated
+ * socket.
+ */
 export class HttpPort {
   private readonly worker: HttpWorker;
   private readonly figures: Figures;
   private readonly server: Server<typeof IncomingRequest>;
   private readonly clients = new Map<Socket, HttpClient>();
-  /** The connections that have not logged in, the oldest first. */
+  /** The connections that have not authenticated, oldest first. */
   private readonly strangers = new Set<Socket>();
   private readonly budgets = {
     anonymous: new HeapBudget(HEAP_SHARE.anonymousHttpRequests),
@@ -67,11 +73,11 @@ export class HttpPort {
       },
       (request, response) => this.onRequest(request, response),
     );
-    // Node.js would itself answer this and a missing Host header, and its answers would pile up past the limits of
-    // HttpClient.
+    // By default, Node.js itself responds to an unknown Expect header (and to a missing Host header, see
+    // `requireHostHeader`). Those responses would accumulate outside the limits of HttpClient.
     this.server.on('checkExpectation', (request, response) => this.onRequest(request, response));
     this.server.maxHeadersCount = MAX_HEADERS + 1;
-    // This event makes the server check its timeouts, although it does not listen.
+    // Emitting 'listening' starts the server's periodic timeout checks, although the server never listens.
     this.server.emit('listening');
   }
 
@@ -87,13 +93,13 @@ export class HttpPort {
       client.close();
     });
     this.server.emit('connection', socket);
-    // The HTTP server expects a socket that is being read.
+    // node:http expects a socket in flowing mode.
     socket.resume();
   }
 
   /**
-   * Adds a stranger, and drops the oldest if there are too many. Refusing the newest would let strangers lock out all
-   * users.
+   * Tracks a new unauthenticated connection, and closes the oldest one if there are too many. Rejecting the newest
+   * instead would let an attacker lock out all users.
    */
   private addStranger(socket: Socket): void {
     this.strangers.add(socket);
@@ -103,12 +109,12 @@ export class HttpPort {
     if (this.clients.get(oldest)?.hasLoggedIn === false) oldest.destroy();
   }
 
-  /** Adds a sample to the history of the charts. Only one worker may do that. */
+  /** Adds a sample to the chart history. Only one worker may call this. */
   sample(): void {
     this.figures.history.add(this.figures.dashboardLoad.totals());
   }
 
-  /** Ends all connections. */
+  /** Closes all connections. */
   close(): void {
     this.server.close();
     this.server.closeAllConnections();
@@ -131,10 +137,10 @@ function answer(exchange: HttpExchange): void {
   });
 }
 
-/** Answers with an error and returns false if the headers break the rules of HTTP or of this server. */
+/** Responds with an error and returns false if the headers violate HTTP/1.1 or exceed the header limit. */
 function hasValidHeaders(exchange: HttpExchange): boolean {
   const { rawHeaders, headers, httpVersion } = exchange.request;
-  // The parser has dropped the further headers, which later checks might need.
+  // The parser drops headers beyond the limit, and later checks might depend on them, so reject the request.
   if (rawHeaders.length > 2 * MAX_HEADERS) exchange.fail(431, `ERR the request has more than ${MAX_HEADERS} headers`);
   else if (httpVersion !== '1.1') return true;
   else if (headers.host === undefined) exchange.fail(400, 'ERR the request has no Host header');
@@ -144,7 +150,10 @@ function hasValidHeaders(exchange: HttpExchange): boolean {
   return false;
 }
 
-/** Answers with an error and returns false if the request is refused. */
+/**
+ * Checks the headers, method, origin, credentials and permissions of a request. On failure, responds with an error and
+ * returns false.
+ */
 function isAllowed(exchange: HttpExchange, route: Route): boolean {
   const { request, client } = exchange;
   if (!hasValidHeaders(exchange)) return false;
@@ -158,7 +167,7 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
   if (!passesGuard(exchange, route, false) || !exchange.enter()) return false;
   const { session } = client;
   client.recordSender(request.headers['skein-dashboard'] !== undefined);
-  // Any token is right for a user without a password, so the token has proved nothing.
+  // A user without a password accepts any token, so the token did not rule out CSRF. Repeat the check without it.
   if (session.user.hasNoPassword && !passesGuard(exchange, route, true)) return false;
   if (route.needs === 'commands' || mayRunInfo(session)) return true;
   exchange.fail(403, `NOPERM User ${session.user.name} has no permissions to run the 'info' command`);
@@ -166,8 +175,8 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
 }
 
 /**
- * Answers with an error and returns false if a foreign web page may have sent the request. `hasNoPassword` concerns its
- * user.
+ * Responds with status 403 and returns false if a cross-origin page may have sent the request. `hasNoPassword` is true
+ * if the request's user is known to have no password.
  */
 function passesGuard(exchange: HttpExchange, route: Route, hasNoPassword: boolean): boolean {
   const { headers } = exchange.request;

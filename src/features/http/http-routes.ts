@@ -1,6 +1,6 @@
 /**
- * The routes of the HTTP port. A path whose first word is not in the table is a command, as in Upstash's REST
- * interface.
+ * The routes of the HTTP server. A path whose first segment is not in the table is run as a command, as in Upstash's
+ * REST API.
  */
 
 import { streamEvents } from './event-streams.ts';
@@ -13,12 +13,15 @@ import { answerStats } from './server-stats.ts';
 export interface Route {
   readonly methods: readonly string[];
   /**
-   * The access that the route needs. 'nobody' works without a user. 'info' needs one who may run INFO, and so does
-   * 'metrics' unless http-open-metrics is set. 'commands' runs commands, so foreign web pages must be unable to send
-   * it.
+   * The access control of the route. 'nobody' requires no authentication. 'info' requires a user who may run INFO, and
+   * so does 'metrics' unless http-open-metrics is set. 'commands' requires a user and CSRF protection, because the
+   * route runs commands.
    */
   readonly needs: 'nobody' | 'info' | 'metrics' | 'commands';
-  /** Answers by `exchange.send` or one of its relatives. A rejected promise becomes status 500. */
+  /**
+   * The request handler. It must complete the exchange, for example with `exchange.send`. A rejected promise becomes
+   * status 500.
+   */
   readonly answer: (exchange: HttpExchange) => void | Promise<void>;
 }
 
@@ -30,7 +33,7 @@ const COMMAND: Route = { methods: RUN, needs: 'commands', answer: runFromPath };
 
 const STREAM: Route = { methods: RUN, needs: 'commands', answer: streamEvents };
 
-/** The routes, by the first word of the path. */
+/** The routes, keyed by the first path segment. */
 const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ['healthz', { methods: READ, needs: 'nobody', answer: answerLiveness }],
   ['readyz', { methods: READ, needs: 'nobody', answer: answerReadiness }],
@@ -45,7 +48,10 @@ const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
 
 const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };
 
-/** Serves the files of the dashboard. They contain no data: its commands name a user. */
+/**
+ * Serves the dashboard's static files. They need no authentication: they contain no data, and the page sends
+ * credentials with its commands.
+ */
 async function answerDashboard(exchange: HttpExchange): Promise<void> {
   const { request, response } = exchange;
   response.on('close', () => exchange.end());

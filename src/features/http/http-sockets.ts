@@ -1,4 +1,4 @@
-/** Gives HTTP connections to the worker's HTTP server, which is only loaded if there is an HTTP port. */
+/** Passes HTTP connections to the worker's HTTP server, which is loaded only if http-port is set. */
 import type { Socket } from 'node:net';
 import type { TlsHandshakes } from '../../server/net/tls/tls-handshakes.ts';
 import type { HttpWorker } from './command-connection.ts';
@@ -6,11 +6,11 @@ import type { HttpPort } from './http-port.ts';
 
 export interface HttpSocketsDeps extends HttpWorker {
   handshakes: TlsHandshakes;
-  /** This is called when a connection has ended. */
+  /** Called when a connection has closed. */
   finished: () => void;
 }
 
-/** Does the TLS handshake first if http-tls is set. It calls `finished` for a failed handshake, too. */
+/** Performs the TLS handshake first if http-tls is set. `finished` is also called after a failed handshake. */
 export class HttpSockets {
   private readonly deps: HttpSocketsDeps;
   private port: Promise<HttpPort> | null = null;
@@ -19,13 +19,15 @@ export class HttpSockets {
     this.deps = deps;
   }
 
-  /** Loads the server, so that the first connection finds it. That takes time in which the thread does nothing else. */
+  /**
+   * Loads the HTTP server once. Loading blocks the thread, so call this early to avoid delaying the first connection.
+   */
   load(): Promise<HttpPort> {
     this.port ??= import('./http-port.ts').then(({ HttpPort }) => new HttpPort(this.deps));
     return this.port;
   }
 
-  /** Takes over a new, paused socket. */
+  /** Takes ownership of a new, paused socket. */
   adopt(socket: Socket): void {
     const { server, handshakes, finished } = this.deps;
     if (!server.settings.flag('http-tls')) return this.serve(socket);
@@ -36,7 +38,7 @@ export class HttpSockets {
     );
   }
 
-  /** Adds a sample to the history of the charts, if there is an HTTP port. */
+  /** Adds a sample to the chart history, if http-port is set. */
   sample(): void {
     if (this.deps.server.settings.number('http-port') !== 0) this.load().then((port) => port.sample());
   }
@@ -47,7 +49,7 @@ export class HttpSockets {
     this.load().then((port) => port.adopt(socket));
   }
 
-  /** Ends all connections. */
+  /** Closes all connections. */
   close(): void {
     this.port?.then((port) => port.close());
   }

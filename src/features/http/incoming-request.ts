@@ -1,15 +1,17 @@
-/** The request of node:http, which tells when a chunk of its body has to wait for a reader. */
+/** An IncomingMessage that reports each body chunk that is buffered because nothing is reading the body yet. */
 import { IncomingMessage } from 'node:http';
 
 export interface BodyHolder {
   /**
-   * Reserves memory for a chunk of `bytes` that waits. Returns false if the chunk is to be dropped, because nobody will
-   * read it.
+   * Reserves memory for a buffered chunk of `bytes` bytes. Returns false if the chunk should be discarded, because it
+   * will never be read.
    */
   holdChunk(bytes: number): boolean;
 }
 
-/** Node.js limits only the bytes that wait, but each chunk is an object on the heap, also if it has a single byte. */
+/**
+ * Accounts for each buffered chunk. Node.js limits only the buffered bytes, but even a one-byte chunk is a heap object.
+ */
 export class IncomingRequest extends IncomingMessage {
   holder: BodyHolder | null = null;
 

@@ -1,11 +1,11 @@
 /**
- * Turns replies of commands (RESP2) into JSON text, piece by piece: a reply may be larger than any string.
+ * Converts RESP2 replies to JSON incrementally, because a reply may exceed the maximum string length.
  *
  *   single     {"result":"value"}                     or {"error":"ERR …"}
  *   several    [{"result":"OK"},{"error":"ERR …"}]    for each command, or for each element of the reply to EXEC
  *
- * Invariant: between two pieces the state consists of numbers. So replies may come in several ranges, each with whole
- * replies.
+ * Invariant: between two output chunks, the parser state consists only of numbers. The input may therefore arrive in
+ * several byte ranges, each containing whole replies.
  */
 const PLUS = 43;
 const MINUS = 45;
@@ -13,28 +13,37 @@ const COLON = 58;
 const DOLLAR = 36;
 const STAR = 42;
 const LF = 10;
-/** Longer strings are converted in parts. It is a multiple of 3, so that the parts of a base64 text fit together. */
+/**
+ * Longer strings are converted in chunks of this size. It is a multiple of 3, so base64 chunks concatenate without
+ * padding.
+ */
 const PART_BYTES = 48 * 1024;
-/** Shorter strings are often ASCII without anything to escape, which a loop finds out faster than JSON.stringify. */
+/**
+ * Strings up to this length are often plain ASCII that needs no escaping. Checking that in a loop is faster than
+ * JSON.stringify.
+ */
 const SHORT_BYTES = 64;
 
-/** Makes one JSON text. It does not copy the bytes of `give`, which must stay unchanged until `isUsedUp`. */
+/**
+ * Produces one JSON document. The bytes passed to `feed` are not copied, and must stay unchanged until `isConsumed` is
+ * true.
+ */
 export class JsonReplies {
   private buf: Buffer = Buffer.alloc(0);
   private pos = 0;
   private end = 0;
-  /** The number of elements that each open array still lacks. */
+  /** A stack with the number of remaining elements of each open array. */
   private readonly missing: number[] = [];
   /** Elements of arrays at this depth become objects with `result` or `error`. */
   private readonly objectDepth: number;
   private readonly isBase64: boolean;
   private needsComma = false;
   private hasBegun = false;
-  /** The end of a long string that is converted only in part, or 0 if there is none. */
+  /** The end offset of the long string that is being converted in chunks, or 0 if there is none. */
   private stringEnd = 0;
 
   /**
-   * `commands` is the number of replies that make an array, or 0 for a single reply without an array. For
+   * `commands` is the number of replies to wrap in a JSON array, or 0 for a single reply without an array. For
    * `objectDepth`, see the field.
    */
   constructor(commands: number, objectDepth: number, isBase64: boolean) {
@@ -43,25 +52,25 @@ export class JsonReplies {
     this.isBase64 = isBase64;
   }
 
-  /** Continues with the replies in buf[start, end). The last ones must have been used up. */
+  /** Supplies the next replies, in buf[start, end). The previous input must have been consumed. */
   give(buf: Buffer, start: number, end: number): void {
     this.buf = buf;
     this.pos = start;
     this.end = end;
   }
 
-  /** True if the current range can give no more text. */
+  /** True if the current input cannot produce any more output. */
   get isUsedUp(): boolean {
-    // An array that is complete must still be closed.
+    // An array with no remaining elements still needs its closing bracket.
     return this.pos === this.end && this.missing.at(-1) !== 0;
   }
 
-  /** True if the text is complete. */
+  /** True if the JSON document is complete. */
   get isDone(): boolean {
     return this.hasBegun && this.missing.length === 0 && this.stringEnd === 0;
   }
 
-  /** Returns the next piece of text. Stops after about `characters`, and where the range ends. */
+  /** Returns the next chunk of JSON. Stops after about `characters` characters, or at the end of the current input. */
   next(characters: number): string {
     let text = '';
     if (!this.hasBegun) {
@@ -119,7 +128,7 @@ export class JsonReplies {
     return open + this.closed(isOk ? '"OK"' : this.string(start, this.pos - 2));
   }
 
-  /** Returns the last text of a value, with the closing brace if the value is in an object. */
+  /** Ends a value: returns its final `text`, followed by a closing brace if the value is wrapped in an object. */
   private closed(text: string): string {
     this.needsComma = true;
     return this.missing.length === this.objectDepth ? `${text}}` : text;
@@ -132,11 +141,11 @@ export class JsonReplies {
     return JSON.stringify(buf.toString('utf8', start, end));
   }
 
-  /** Returns the next part of a long string. */
+  /** Converts and returns the next chunk of a long string. */
   private stringPart(): string {
     const { buf, pos, stringEnd } = this;
     let end = Math.min(pos + PART_BYTES, stringEnd);
-    // A character must not be cut. The bytes after its first one begin with the bits 10.
+    // Do not split a UTF-8 sequence: step back over continuation bytes (10xxxxxx).
     if (!this.isBase64 && end < stringEnd) for (let i = 0; i < 3 && (buf[end] & 0xc0) === 0x80; i++) end--;
     const text = this.string(pos, end).slice(1, -1);
     this.pos = end;

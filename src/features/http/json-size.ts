@@ -1,4 +1,7 @@
-/** Estimates what a JSON text takes of the heap before it is parsed: `[[],[],…]` needs twenty times its length. */
+/**
+ * Estimates the heap usage of a JSON document before parsing it. For example, `[[],[],…]` needs twenty times its
+ * length.
+ */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 
 const QUOTE = 34;
@@ -8,7 +11,7 @@ const OPEN_ARRAY = 91;
 const BACKSLASH = 92;
 const OPEN_OBJECT = 123;
 
-/** The text and its strings are both on the heap. */
+/** Each input byte is on the heap twice: in the source text and in the parsed strings. */
 const BYTES_PER_BYTE = 2;
 const VALUE_BYTES = 32;
 const CONTAINER_BYTES = 96;

@@ -11,12 +11,14 @@ import { HISTORY_STEP_MS } from './http-memory.ts';
 const HOUR_MS = 3_600_000;
 const ROWS = HOUR_MS / HISTORY_STEP_MS;
 const ROW_WORDS = 1 + MEASURES.length;
-/** A longer time between two samples is a gap: the HTTP port was off, or the clock was set. */
+/** A longer interval between two samples is stored as a gap: the HTTP port was closed, or the clock was changed. */
 const GAP_MS = 15 * HISTORY_STEP_MS;
 const LOCK = 0;
 const NEXT_ROW = 1;
 
-/** One worker's access to the ring in `memory`. The first `add` only notes the totals, and adds no sample. */
+/**
+ * One worker's accessor for the ring buffer in `memory`. The first `add` only records the totals, and adds no sample.
+ */
 export class LoadHistory {
   private readonly i32: Int32Array;
   private readonly rows: Float64Array;
@@ -27,7 +29,7 @@ export class LoadHistory {
     this.rows = new Float64Array(memory, 8, ROWS * ROW_WORDS);
   }
 
-  /** Adds the sample since the last call, in place of the oldest one. */
+  /** Stores a sample for the interval since the previous call, overwriting the oldest sample. */
   add(now: Totals): void {
     const { last, i32 } = this;
     this.last = now;
@@ -42,8 +44,8 @@ export class LoadHistory {
   }
 
   /**
-   * Returns the samples of the hour before `nowMs` (unix ms), oldest first. It leaves out those from before the clock
-   * was set back.
+   * Returns the samples of the hour before `nowMs` (Unix ms), oldest first. If the clock was set back, omits the
+   * samples taken before that.
    */
   read(nowMs: number): Sample[] {
     lockWord(this.i32, LOCK);

@@ -1,16 +1,16 @@
-/** Sends the replies of commands as they are: Upstash's response format `resp2`. */
+/** Sends command replies unmodified, for Upstash's response format `resp2`. */
 
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-/** Ends the response after `commands` replies. Its status is 200 also if they are errors. */
+/** Ends the response after `commands` replies. The status is 200 even if the replies are errors. */
 export class RawAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
-  /** The number of replies that are still missing. */
+  /** The number of replies still to come. */
   private missing: number;
-  /** The number of bytes that wait for the client. */
+  /** The number of bytes written under backpressure, which are reported as consumed when the response drains. */
   private kept = 0;
 
   constructor(exchange: HttpExchange, commands: number) {
@@ -21,7 +21,7 @@ export class RawAnswer implements ReplySink {
   onReplies(buf: Buffer, start: number, end: number): boolean {
     const { response } = this.exchange;
     for (let pos = start; pos < end; pos = replyEnd(buf, pos)) this.missing--;
-    // The bytes are copied: the buffer is used again, but the response may keep them.
+    // Copy the bytes, because the caller reuses the buffer while the response may still reference them.
     const bytes = copyOf(buf, start, end);
     if (!response.headersSent) response.writeHead(200, ['Content-Type', 'application/octet-stream']);
     if (this.missing <= 0) {

@@ -1,6 +1,5 @@
 /**
- * Answers the request of a connection that the server does not serve. It runs on the acceptor, without Node's HTTP
- * server.
+ * Responds to the first request on a connection that the server rejects. This runs on the acceptor, without node:http.
  */
 import type { Socket } from 'node:net';
 import { closeWith, TOO_MANY } from '../../server/net/refused-connections.ts';
@@ -9,7 +8,8 @@ const MAX_HEAD_BYTES = 16 * 1024;
 const LIVENESS = /^(GET|HEAD) \/healthz[ /?]/;
 
 /**
- * See FeaturePort.refuse. The answer waits for all headers, because a close with unread bytes resets the connection.
+ * Implements FeaturePort.refuse. Reads all headers before responding, because closing a socket with unread data resets
+ * the connection.
  */
 export function refuseHttp(socket: Socket, reply: string): void {
   let head = '';
@@ -25,7 +25,10 @@ export function refuseHttp(socket: Socket, reply: string): void {
   socket.resume();
 }
 
-/** A server with too many clients lives, and a restart would only drop them all. */
+/**
+ * Returns a 503 response, except for a liveness probe rejected by `maxclients`, which gets 200: the server is alive,
+ * and a restart would only disconnect all clients.
+ */
 function responseTo(head: string, reply: string): string {
   const [status, type, body] =
     reply === TOO_MANY && LIVENESS.test(head)

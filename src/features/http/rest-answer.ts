@@ -1,4 +1,4 @@
-/** Sends the replies of commands as JSON. A long answer is sent in parts, as fast as the client takes them. */
+/** Sends command replies as JSON. A long response is streamed in chunks, at the rate at which the client reads them. */
 
 import Denque from 'denque';
 import type { ReplySink } from '../../server/net/local-socket.ts';
@@ -6,7 +6,7 @@ import type { HttpExchange } from './http-exchange.ts';
 import type { JsonReplies } from './json-replies.ts';
 
 const MINUS = 45;
-/** An answer is made in parts of about this length. A shorter one leaves as a whole. */
+/** The approximate chunk length. A shorter response is sent at once, with a Content-Length. */
 const PART_CHARACTERS = 64 * 1024;
 
 interface Range {
@@ -15,21 +15,21 @@ interface Range {
   end: number;
 }
 
-/** If `onReplies` returns false, it keeps the bytes without a copy until it reports them by `client.taken`. */
+/** When `onReplies` returns false, this sink retains the bytes without copying them until it calls `client.taken`. */
 export class RestAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly json: JsonReplies;
-  /** True if there is one command, so the status tells whether it has failed. */
+  /** True if the response contains a single reply, in which case the HTTP status reflects a command error. */
   private readonly isSingle: boolean;
   private status = 200;
   /** Text that has not been sent. */
   private text = '';
-  /** True if the head of the response has been sent. */
+  /** True once the response headers have been sent. */
   private hasBegun = false;
   private isFull = false;
-  /** The replies that come after those that `json` has. */
+  /** Replies queued after the range that `json` is converting. */
   private readonly later = new Denque<Range>();
-  /** The bytes of the current range that the connection waits for. */
+  /** The size of the current range, which is reported to the connection as consumed once it has been converted. */
   private kept = 0;
 
   constructor(exchange: HttpExchange, json: JsonReplies, isSingle: boolean) {
@@ -54,7 +54,9 @@ export class RestAnswer implements ReplySink {
     this.exchange.fail(500, 'ERR the server has closed the connection');
   }
 
-  /** Sends what it can. Returns true if the current range is used up, and false if the client must take more first. */
+  /**
+   * Converts and sends as much as possible. Returns true if the current range is consumed, and false on backpressure.
+   */
   private sendSome(): boolean {
     const { json, exchange } = this;
     while (true) {
@@ -69,7 +71,9 @@ export class RestAnswer implements ReplySink {
     }
   }
 
-  /** Sends the collected text. Returns false if the client must take more first. */
+  /**
+   * Sends the accumulated text. Returns false on backpressure; `continue` is then called when the response has drained.
+   */
   private sendPart(): boolean {
     const { response } = this.exchange;
     if (!this.hasBegun) response.writeHead(this.status, ['Content-Type', 'application/json']);

@@ -16,7 +16,10 @@ import { RawAnswer } from './raw-answer.ts';
 import { RestAnswer } from './rest-answer.ts';
 import { TransactionAnswer } from './transaction-answer.ts';
 
-/** Runs the command made of the path's words, the body of a POST or PUT unless it is empty, and the query's words. */
+/**
+ * Runs the command formed by the path segments, then the body of a POST or PUT (unless empty), then the query
+ * parameters.
+ */
 export function runFromPath(exchange: HttpExchange): void {
   const words: CommandArgument[] | null = exchange.pathWords();
   if (words === null) return;
@@ -28,7 +31,7 @@ export function runFromPath(exchange: HttpExchange): void {
   );
 }
 
-/** Returns the words of a query: `EX=10&NX` gives EX, 10 and NX. */
+/** Converts a query string to command arguments: `EX=10&NX` gives EX, 10 and NX. Skips `_token`. */
 function queryWords(query: string): string[] {
   const words: string[] = [];
   for (const [name, value] of new URLSearchParams(query))
@@ -36,7 +39,10 @@ function queryWords(query: string): string[] {
   return words;
 }
 
-/** Reads and parses the body. Answers itself if it is too big. */
+/**
+ * Reads and parses the JSON body, and passes the value to `take`. Responds with status 413 instead if the body is too
+ * large.
+ */
 function readJson(exchange: HttpExchange, take: (value: unknown) => void): void {
   exchange.readBody((body) => {
     if (jsonFitsHeap(body)) take(parseJson(body));
@@ -44,7 +50,7 @@ function readJson(exchange: HttpExchange, take: (value: unknown) => void): void 
   });
 }
 
-/** Runs the command that the body has as a JSON array. Answers with status 400 if it is none. */
+/** Runs the command given as a JSON array in the body. Responds with status 400 if the body is not a valid command. */
 export function runFromBody(exchange: HttpExchange): void {
   readJson(exchange, (words) => {
     const errorText = checkWords(words);
@@ -60,8 +66,8 @@ function runOne(exchange: HttpExchange, words: CommandWords): void {
 }
 
 /**
- * Runs the commands. With `isSingle` the answer is not in an array, and its status tells whether the command has
- * failed.
+ * Runs the commands and sends their replies. With `isSingle`, the reply is not wrapped in an array, and the HTTP status
+ * reflects a command error.
  */
 function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle: boolean): void {
   const { headers } = exchange.request;
@@ -76,7 +82,10 @@ function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle
   } else exchange.fail(400, 'ERR Upstash-Response-Format must be json, or resp2 without Upstash-Encoding');
 }
 
-/** Passes the commands in the body to `run`. They run in a session that is as new, and leave nothing in it. */
+/**
+ * Reads and validates the array of commands in the body, and passes it to `run`. Responds with status 400 if it is
+ * invalid.
+ */
 function withBatch(exchange: HttpExchange, run: (commands: CommandWords[]) => void): void {
   readJson(exchange, (value) => {
     const commands = readBatch(value, exchange.client.server.commands);
@@ -90,7 +99,10 @@ export function runPipeline(exchange: HttpExchange): void {
   withBatch(exchange, (commands) => run(exchange, commands, false));
 }
 
-/** Runs the commands in the body between MULTI and EXEC. If one cannot be queued, its error comes with status 400. */
+/**
+ * Runs the commands in the body between MULTI and EXEC. If a command cannot be queued, responds with its error and
+ * status 400.
+ */
 export function runTransaction(exchange: HttpExchange): void {
   withBatch(exchange, (commands) => {
     const answer = new RestAnswer(exchange, new JsonReplies(0, 1, exchange.wantsBase64), true);

@@ -1,6 +1,6 @@
 /**
- * Serves `/figures`, the dashboard's statistics, and `/figures/history`. All counts begin with the process, so that
- * readers can compute differences.
+ * Serves the dashboard's statistics at `/figures` and `/figures/history`. All counters are cumulative since the process
+ * started, so that clients can compute rates from differences.
  */
 
 import type { ServerContext } from '../../engine/api/session/session.ts';
@@ -14,7 +14,8 @@ import type { HttpExchange } from './http-exchange.ts';
 const INFO_SECTIONS = ['default', 'commandstats', 'shards', 'load'];
 
 /**
- * Sends the figures or their history as JSON, and status 404 for any other path. It does not check the user's rights.
+ * Sends the statistics or their history as JSON, or status 404 for any other path. The caller must have checked the
+ * user's permissions.
  */
 export function answerStats(exchange: HttpExchange): void {
   const { server, figures } = exchange.client;
@@ -24,7 +25,10 @@ export function answerStats(exchange: HttpExchange): void {
   else exchange.fail(404, 'ERR the paths are /figures and /figures/history');
 }
 
-/** The text of INFO is a part of the answer, so that a page which is only watched runs no command. */
+/**
+ * Collects the statistics. They include the INFO text, so that an open dashboard does not have to run a command to
+ * refresh.
+ */
 function serverStats(server: ServerContext, { dashboardLoad }: Figures): object {
   return {
     ...dashboardLoad.totals(),
@@ -38,13 +42,16 @@ function serverStats(server: ServerContext, { dashboardLoad }: Figures): object 
 }
 
 export interface WorkerStats {
-  /** The time in which its event loop was not idle. */
+  /** The total time for which the worker's event loop was not idle. */
   busyMs: number;
   commands: number;
   clients: number;
 }
 
-/** Returns an entry for each worker number up to the highest running one, so stopped workers below it have one, too. */
+/**
+ * Returns the statistics indexed by worker number, up to the highest running worker. Stopped workers with a lower
+ * number are included.
+ */
 export function workerStats({ counters, clients, owners }: ServerContext): WorkerStats[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
   return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
@@ -58,9 +65,9 @@ export interface ShardStats {
   keys: number;
   bytes: number;
   latchWaits: number;
-  /** The estimated time that its commands took. */
+  /** The estimated total execution time of the shard's commands. */
   busyMicros: number;
-  /** The bytes of the journal that are published, in the file, and on stable storage. */
+  /** The journal offsets up to which bytes are published, written to the file, and on stable storage. */
   journalHead: number;
   journalWritten: number;
   journalDurable: number;
@@ -73,7 +80,8 @@ export interface ShardStats {
 }
 
 /**
- * Returns the figures of a shard, with the keys of all databases. It takes no latch, so they may not fit each other.
+ * Returns the statistics of a shard, counting the keys of all databases. It takes no latch, so the values may be
+ * mutually inconsistent.
  */
 export function shardStats(server: ServerContext, shard: number): ShardStats {
   const space = server.spaces[shard];

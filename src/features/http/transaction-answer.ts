@@ -1,6 +1,6 @@
 /**
- * Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the
- * answer.
+ * Filters the replies of a transaction: OK for MULTI, QUEUED for each command, then the reply to EXEC. Only the reply
+ * to EXEC is sent to the HTTP client.
  */
 
 import { replyEnd } from '../../resp/reply-end.ts';
@@ -16,7 +16,7 @@ const MINUS = 45;
 export class TransactionAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly answer: ReplySink;
-  /** The number of replies that still come before that of EXEC. */
+  /** The number of replies still expected before the reply to EXEC. */
   private before: number;
   /** The reason why the transaction has not run, or ''. */
   private error = '';
@@ -31,7 +31,7 @@ export class TransactionAnswer implements ReplySink {
     let pos = start;
     for (; this.before > 0 && pos < end; this.before--) {
       this.recordError(buf, pos);
-      // The reply is not always one line: the commands may contain an EXEC of their own.
+      // The reply may span several lines, because the request's commands may include an EXEC.
       pos = replyEnd(buf, pos);
     }
     if (pos === end) return true;
@@ -41,7 +41,10 @@ export class TransactionAnswer implements ReplySink {
     return true;
   }
 
-  /** Keeps only the first error, because EXEC then replies EXECABORT, which tells less. */
+  /**
+   * Records the reply at `pos` if it is the first error. That error is more informative than the EXECABORT that follows
+   * it.
+   */
   private recordError(buf: Buffer, pos: number): void {
     if (buf[pos] === MINUS && this.error === '') this.error = buf.toString('utf8', pos + 1, replyEnd(buf, pos) - 2);
   }

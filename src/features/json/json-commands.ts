@@ -1,4 +1,4 @@
-/** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
+/** The JSON command table. As in Redis, `since` is a RedisJSON version. */
 import { helpCommand } from '../../commands/server/help-command.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
@@ -59,7 +59,7 @@ const KEY_AND_PATH = [KEY, optional(PATH)];
 const READ_KEY = oneKey(1, 'RO', 'access');
 const WRITTEN_KEY = oneKey(1, 'RW', 'access', 'update');
 
-/** Returns a function that describes commands with these flags and this key. */
+/** Returns a factory for command specs that share these flags and this key spec. */
 function commandsWith(flags: FlagName[], key: KeySpec) {
   return (
     name: string,

@@ -1,4 +1,4 @@
 import { CommandError } from '../../engine/api/command-error.ts';
 
-/** An error in a text, a path or a document. */
+/** A command error caused by invalid JSON text, an invalid path, or an operation that the document does not allow. */
 export class JsonError extends CommandError {}

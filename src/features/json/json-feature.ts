@@ -1,4 +1,4 @@
-/** The feature JSON: documents as values, with the commands of RedisJSON. */
+/** The JSON feature, which provides the document data type and the RedisJSON commands. */
 import type { Feature } from '../../server/main/feature.ts';
 import { JSON_COMMANDS } from './json-commands.ts';
 import { JSON_SETTINGS } from './json-settings.ts';

@@ -1,6 +1,6 @@
 /**
- * Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string,
- * the text. In the form of Redis 8.8, which is only read, that string is CBOR.
+ * The DataType of JSON documents. RDB files and DUMP payloads use Redis Stack's format: a module value that contains
+ * the JSON text as a single string. Redis 8.8's format, in which that string is CBOR, is read but never written.
  */
 
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
@@ -27,7 +27,7 @@ import { paidSteps, TextBuffer } from './text/text-buffer.ts';
 const NAME = 'ReJSON-RL';
 const MODULE_ID = moduleId(NAME, 3);
 const CBOR_MODULE_ID = moduleId(NAME, 4);
-/** A piece is as long as this many elements of other types. */
+/** Serializing one chunk counts as this many elements against the step budget. */
 const ELEMENTS_PER_PIECE = 8;
 
 export const JSON_TYPE: DataType = {
@@ -61,7 +61,8 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
         out.length(MODULE_PART.end);
         return false;
       }
-      // A long text is not compressed, because its length would then be known only at its end.
+      // A long text is streamed uncompressed, because its compressed length, which is written first, would be known
+      // only at the end.
       out.length(bytes);
       walk.beginDocument(root);
       return true;
@@ -79,7 +80,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
   let text: Text;
   try {
     yield* from.stringInParts((bytes) => {
-      // A compressed text can be 88 times as long as its payload.
+      // Check the size before allocating: a compressed string can expand to 88 times its size in the payload.
       checkDocumentBytes(bytes);
       return newBuffer(bytes);
     });
@@ -95,7 +96,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
   if (from.length() !== MODULE_PART.end) throw new DamagedRdbError('a JSON document has more than its text');
 }
 
-/** Builds a document from compact text, and yields after each piece. */
+/** Builds a document from compact text, yielding after each chunk. Returns the root block. */
 export function buildDocument(text: Text, sink: ValueSink): Generator<void, number> {
   const packer = new Packer(documentsOf(sink.ks), text, false, sink.reserve);
   return packer.document((root) => sink.keep({ root, encoding: ENCODING.document }));

@@ -1,6 +1,6 @@
 /**
- * What other features need to read documents. The shard's latch must be held, and values are valid only until the
- * document changes.
+ * The API through which other features read documents. The caller must hold the shard's latch, and the returned values
+ * are valid only until the document changes.
  */
 
 import type { Budget } from '../../engine/api/budget.ts';
@@ -13,7 +13,10 @@ export function isDocument(ks: Keyspace, entry: number): boolean {
   return ks.typeOf(entry) === TYPE_JSON;
 }
 
-/** Returns the document with this root block, and allows more work for its size. `keyHash` is the hash of its key. */
+/**
+ * Returns the root value of the document with this root block, and raises the budget's work limit in proportion to the
+ * document's size. `keyHash` is the hash of the document's key.
+ */
 export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Budget): JsonValue {
   const docs = documentsOf(ks);
   budget.allowFor(keyHash, docs.documentBytes(root));
@@ -21,8 +24,9 @@ export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Bu
 }
 
 /**
- * Returns the document of `entry`, for `allMatches`. A number is the text buf[start, end); other values may lie in
- * several pieces, so they are read with `string`, `each` or `copy`. All of these draw from `budget`.
+ * Returns the root value of the document in `entry`, for use with `allMatches`. A number can be read directly as
+ * buf[start, end). Other values may span several chunks and must be read with `string`, `each` or `copy`, which charge
+ * `budget`.
  */
 export function openDocument(ks: Keyspace, entry: number, budget: Budget): JsonValue {
   return openRoot(ks, ks.hashOf(entry), ks.structure(entry), budget);

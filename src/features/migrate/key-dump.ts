@@ -1,6 +1,6 @@
 /**
- * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but
- * not expiry, eviction or a load.
+ * Produces the DUMP payload of a key. A large value is serialized incrementally from a copy-on-write view (block
+ * versions), because MIGRATE's key lock blocks clients but not expiry, eviction or a load.
  */
 
 import { copyOf } from '../../../native-free-shm/bytes.ts';
@@ -26,7 +26,7 @@ export interface KeyDump {
   payload: Buffer[];
   /** The expiry time in unix ms, or NO_EXPIRY. */
   expiry: number;
-  /** True if the payload lacks data of the value. */
+  /** True if the target's dialect cannot represent all data of the value, so the payload omits some. */
   isLossy: boolean;
 }
 
@@ -35,20 +35,23 @@ export function findKey(ks: Keyspace, db: number, key: Buffer): number {
   return ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }
 
-/** Who reads a payload. */
+/** Describes the server that will restore a payload. */
 export interface DumpTarget {
-  /** It is null until the target has been asked, which most values do not need. */
+  /** The target's dialect, or null until the target has been queried. Most values do not depend on it. */
   readonly dialect: Dialect | null;
   readonly allowsLoss: boolean;
 }
 
 /**
- * `gone` means that the key does not exist, `ask` that its form depends on the dialect, and `lossy` that the dialect
- * lacks some of its data.
+ * Why there is no payload. `gone`: the key does not exist. `ask`: the encoding depends on the target's dialect, which
+ * is not known yet. `lossy`: that dialect cannot represent all data of the value.
  */
 type NoDump = 'gone' | 'ask' | 'lossy';
 
-/** Returns the payload and expiry time of a key, or why there is none. Rejects if a buffer is refused. */
+/**
+ * Returns the payload and expiry time of a key, or the reason why there is none. Rejects if a buffer cannot be
+ * allocated.
+ */
 export async function dumpKey(
   worker: WorkerThread,
   db: number,
@@ -73,12 +76,12 @@ export async function dumpKey(
   });
   if (!(dump instanceof LargeDump)) return dump;
   while (await shardSteps.read(shard, () => dump.step()));
-  // An incomplete dump means that writes to other keys have used up snapshot-memory. They would do so again, so the
-  // retry takes no steps.
+  // An incomplete dump means that writes to other keys have exhausted snapshot-memory. That would happen again, so the
+  // retry dumps the value in a single step.
   return dump.isComplete ? dump : dumpKey(worker, db, key, target, false);
 }
 
-/** Dumps a large value in steps. It must be used under the latch. */
+/** Dumps a large value incrementally. The constructor and `step` require the shard's latch. */
 class LargeDump implements KeyDump {
   readonly payload: Buffer[] = [];
   readonly expiry: number;
@@ -110,7 +113,7 @@ class LargeDump implements KeyDump {
     else writer.begin();
   }
 
-  /** Writes the next piece. Returns true if there is more to do. */
+  /** Serializes the next chunk. Returns true if more remains. */
   step(): boolean {
     if (this.versions.blocks.hasEnded(this.epoch)) return false;
     try {

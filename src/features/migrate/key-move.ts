@@ -1,4 +1,4 @@
-/** The types that MIGRATE's handler, the code that moves the keys, and the cluster share. */
+/** Types shared by the MIGRATE handler, the key transfer code and cluster mode. */
 
 export interface KeyMoveRequest {
   host: string;
@@ -10,13 +10,16 @@ export interface KeyMoveRequest {
   replaces: boolean;
   /** The arguments of AUTH. If the list is empty, no AUTH is sent. */
   credentials: string[];
-  /** The keys exist, are distinct, and are in held shards. */
+  /** The keys to migrate. They exist and are distinct, and the caller holds the latches of their shards. */
   keys: Buffer[];
 }
 
-/** What MIGRATE must know in a cluster, which provides it. */
+/** The slot state that MIGRATE needs in cluster mode. The cluster feature implements it. */
 export interface SlotRules {
-  /** Returns true if this node owns the slot, and sends clients to the target for keys that it lacks. */
+  /**
+   * Returns true if the slot is in the MIGRATING state: this node owns it, and redirects clients to the target for
+   * missing keys.
+   */
   isMigrating(slot: number): boolean;
   /** Returns true if a deletion in the slot will reach the slot's next owner. The caller must hold the latch. */
   mayDelete(slot: number): boolean;

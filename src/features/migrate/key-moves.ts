@@ -1,4 +1,4 @@
-/** The MIGRATE commands of one worker's clients: their locks and their replies. */
+/** Manages the MIGRATE commands of one worker's clients: locks their keys and sends their replies. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
@@ -14,7 +14,9 @@ interface Move {
   transfer: KeyTransfer;
   /** The locks of the keys, by shard. */
   locks: Map<number, number[]>;
-  /** True if EXEC has counted the command, and has left a gap for its reply. */
+  /**
+   * True if the command ran inside EXEC, which has already counted it in the statistics and left a gap for its reply.
+   */
   isInExec: boolean;
   isAnswered: boolean;
 }
@@ -22,15 +24,18 @@ interface Move {
 const LOCKS_PER_STEP = 1024;
 
 /**
- * Runs the moves of different clients at the same time, and those of one client in order. `begin` needs the latches of
- * the keys.
+ * Runs the MIGRATE commands of different clients concurrently, and the commands of one client in order. `begin`
+ * requires the latches of the keys.
  */
 export class KeyMoves {
-  /** It is null outside a cluster. */
+  /** Null outside cluster mode. */
   slotRules: SlotRules | null = null;
   private readonly worker: WorkerThread;
   private readonly links: LinkCache;
-  /** The last move of each client that has one. Those of one EXEC run in their order. */
+  /**
+   * The promise of each client's most recent unfinished MIGRATE. Chaining on it runs the MIGRATE commands of one EXEC
+   * in order.
+   */
   private readonly last = new Map<Session, Promise<void>>();
   private readonly transfers = new Set<KeyTransfer>();
 
@@ -44,8 +49,8 @@ export class KeyMoves {
   }
 
   /**
-   * Makes the moves under way keep their keys, also if this server is promoted again, because the changes of a new
-   * master pass the locks.
+   * Prevents the running transfers from deleting their keys, even if this server is promoted again, because the writes
+   * of a new master bypass the key locks.
    */
   recordNewMaster(): void {
     for (const transfer of this.transfers) transfer.hasNewMaster = true;
@@ -59,7 +64,7 @@ export class KeyMoves {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
     if (locks === null) return false;
-    // The next commands of an EXEC must see the locks.
+    // Make the remaining commands of an EXEC check the new key locks.
     ctx.listening |= INTEREST.locks;
     const session = ctx.session!;
     const isInExec = session.isExecuting;
@@ -113,7 +118,7 @@ export class KeyMoves {
     session.isDeferred = false;
     if (session.peer === null) return;
     this.worker.readClock();
-    // The reply waits for the deletions (rule "durable before visible").
+    // Delay the reply until the deletions are durable (rule "durable before visible").
     for (const shard of transfer.changedShards) executor.batch.touch(shard);
     const start = reply.mark();
     if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);

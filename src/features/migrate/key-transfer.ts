@@ -1,4 +1,7 @@
-/** One MIGRATE, whose keys are locked: sends them in batches, and deletes those that the target has taken. */
+/**
+ * Executes one MIGRATE whose keys are already locked: sends the keys in batches, and deletes each key that the target
+ * has accepted.
+ */
 
 import { dumpDialect } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -32,7 +35,10 @@ const shownKey = (key: Buffer): string => key.toString('latin1', 0, MAX_KEY_SHOW
 const ioError = (phase: RespLinkError['phase']): string =>
   `IOERR error or timeout ${phase} to ${phase === 'connecting' ? 'the client' : 'target instance'}`;
 
-/** Is run once, with no latch held. It can fail in part: keys that the target has taken before stay there. */
+/**
+ * Call `run` once, with no latch held. A transfer can fail partway: keys that the target has already accepted stay
+ * there.
+ */
 export class KeyTransfer {
   /** Shards in which keys were deleted. */
   readonly changedShards = new Set<number>();
@@ -47,10 +53,10 @@ export class KeyTransfer {
   private error: string | null = null;
   private nextKey = 0;
   private target: DumpTarget = { dialect: null, allowsLoss: false };
-  /** Keys that were sent, and whose replies have not come in time. */
+  /** Keys that were sent without a timely reply, so the target may or may not have them. */
   private doubtful: Buffer[] = [];
 
-  /** `db` is the database at this server. */
+  /** `db` is the source database on this server. */
   constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveRequest, db: number) {
     this.worker = worker;
     this.links = links;
@@ -69,20 +75,23 @@ export class KeyTransfer {
   }
 
   /**
-   * True if the server has got a new master since the move began. The role changes before this worker hears of that
-   * master.
+   * True if this server has been assigned a new master since the transfer began. The role bit is checked as well,
+   * because it changes before this worker is notified of the new master.
    */
   private get isDemoted(): boolean {
     return this.hasNewMaster || (this.isReplica && !this.wasReplica);
   }
 
-  /** Returns true if this node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
+  /** Returns true if the slot of the keys is in the MIGRATING state on this node. */
   private readonly isMigrating = (): boolean => {
     const [key] = this.order.keys;
     return this.slotRules?.isMigrating(slotOf(key, 0, key.length)) === true;
   };
 
-  /** Returns the error for the client, or null. Calls `failEarly` if the client should not wait for the end. */
+  /**
+   * Resolves with the error reply for the client, or null on success. Calls `failEarly` if the client should get its
+   * error before the cleanup has finished.
+   */
   async run(failEarly: (error: string) => void): Promise<string | null> {
     const { links, order, worker } = this;
     try {
@@ -109,7 +118,8 @@ export class KeyTransfer {
   private async sendAll(link: RespLink, failEarly: (error: string) => void): Promise<void> {
     const { order } = this;
     let isLate = false;
-    // A slow target may still create the keys, and they can be removed only after that.
+    // On a timeout, fail the client but keep waiting for the replies: a slow target may still create the keys, and the
+    // stray copies can be deleted only after that.
     const waitLonger = (): void => {
       isLate = true;
       link.timeoutMs = STRAY_TIMEOUT_MS;
@@ -147,7 +157,10 @@ export class KeyTransfer {
     return batch;
   }
 
-  /** Returns the dump of a key in the target's dialect. Returns null if the key is gone, or must stay here. */
+  /**
+   * Returns the dump of a key in the target's dialect. Returns null if the key no longer exists, or cannot be migrated
+   * without data loss.
+   */
   private async dump(link: RespLink, key: Buffer): Promise<KeyDump | null> {
     const { worker, links, target } = this;
     const dump = await dumpKey(worker, this.db, key, target);
@@ -163,8 +176,8 @@ export class KeyTransfer {
   }
 
   /**
-   * Returns true for a history key right after its key. The arrival of a key begins a history at the target, which the
-   * real one must replace.
+   * Returns true if the key at index `at` is the history key of the preceding key. Restoring a key starts a new history
+   * on the target, which the migrated history must replace.
    */
   private followsItsKey(at: number): boolean {
     const { keys } = this.order;
@@ -177,8 +190,8 @@ export class KeyTransfer {
 
   private isTaken(key: Buffer, line: string): boolean {
     if (line === '+OK') return true;
-    // Requests that got ASK have made the target write this key by itself. It is newer, and must not stop the
-    // resharding.
+    // Treat BUSYKEY as success for session and history keys: requests redirected with ASK have made the target create
+    // the key itself. The target's key is newer, and must not stop the resharding.
     const hasHistories = this.worker.executor.ctx.versions!.rules !== null;
     const isOwn = isSessionKey(key, 0, key.length) || (hasHistories && isHistoryKey(key, 0, key.length));
     if (isOwn && line.startsWith('-BUSYKEY') && this.isMigrating()) return true;
@@ -187,8 +200,8 @@ export class KeyTransfer {
   }
 
   /**
-   * Returns why a key must stay, or null. It runs under the latch: once CLUSTER MIGRATESLOTS holds a slot, a deletion
-   * may not reach the next owner.
+   * Returns the error that forbids deleting the key, or null. Runs under the latch, because once CLUSTER MIGRATESLOTS
+   * holds a slot, a deletion might not reach the slot's next owner.
    */
   private refuseDeletion(key: Buffer): string | null {
     if (this.isDemoted) return DEMOTED;
@@ -197,7 +210,7 @@ export class KeyTransfer {
 
   private async delete(taken: Buffer[]): Promise<void> {
     const { executor, shardSteps, server } = this.worker;
-    // A pause does not hold up the deletion during a failover or shutdown (rule "a move ends before its master").
+    // During a failover or shutdown, the deletion ignores the write pause (rule "a move ends before its master").
     const waitBits = () => (server.replication.isEnding ? STATE.snapshotFull : WAIT_BITS);
     for (const [shard, keys] of Map.groupBy(taken, (key) => executor.ctx.shardOfKey(key, 0, key.length))) {
       await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits }, (ks) => {

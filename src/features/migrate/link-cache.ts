@@ -1,4 +1,4 @@
-/** The idle links of one worker. A MIGRATE has its link to itself. */
+/** Caches one worker's idle connections to MIGRATE targets. A running MIGRATE uses its connection exclusively. */
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Timer } from '../../env/host.ts';
 import { RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
@@ -10,12 +10,15 @@ const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
 
 /**
- * Returns the cache key of a link. It has the credentials: a client without the password must not get a link that
- * another has authenticated.
+ * Returns the cache key of a connection. It includes the credentials, so that a client without the password cannot
+ * reuse a connection that another client authenticated.
  */
 const nameOf = ({ host, port, credentials }: KeyMoveRequest): string => JSON.stringify([host, port, credentials]);
 
-/** Keeps one idle link per address and credentials, for ten seconds. A link from `open` must go to `giveBack`. */
+/**
+ * Keeps one idle connection per address and credentials, for ten seconds. Every link returned by `open` must be passed
+ * to `release`.
+ */
 export class LinkCache {
   private readonly worker: WorkerThread;
   private readonly idle = new Map<string, { link: RespLink; timer: Timer }>();
@@ -31,8 +34,8 @@ export class LinkCache {
   }
 
   /**
-   * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong
-   * database, or into a dead connection. Rejects with RespLinkError.
+   * Returns a link on which AUTH and SELECT have just succeeded, or the target's error line. Sending them every time
+   * ensures that no key goes to the wrong database or into a dead connection. Rejects with RespLinkError.
    */
   async open(order: KeyMoveRequest): Promise<RespLink | string> {
     const { host, port, db, credentials, timeoutMs } = order;
@@ -55,8 +58,8 @@ export class LinkCache {
   }
 
   /**
-   * Returns the dialect of a link's target, which is asked once. If it refuses INFO, it gets Skein's own: then it takes
-   * a value whole, or rejects it. Rejects with RespLinkError.
+   * Returns the dialect of a link's target, queried with INFO once per link. If the target rejects INFO, Skein's own
+   * dialect is assumed, so the target either restores a value completely or rejects it. Rejects with RespLinkError.
    */
   async dialectOf(link: RespLink): Promise<Dialect> {
     if (!this.dialects.has(link)) {

@@ -1,4 +1,4 @@
-/** The handler of MIGRATE: checks the arguments and finds the keys. KeyMoves moves them. */
+/** The MIGRATE handler: validates the arguments and looks up the keys. KeyMoves performs the transfer. */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -13,7 +13,7 @@ import type { KeyMoveRequest } from './key-move.ts';
 const ONLY_KEY = 3;
 const FIRST_OPTION = 6;
 const DEFAULT_TIMEOUT_MS = 1000;
-/** Each key becomes a string and a buffer, which take about this much of the heap besides its bytes. */
+/** The approximate heap overhead per key, in addition to its length: each key is stored as a string and as a buffer. */
 const KEY_HEAP_BYTES = 256;
 const KEY_BESIDE_KEYS = 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string';
 
@@ -22,7 +22,10 @@ function valuesOf(args: Args, at: number): number {
   return args.equalsIgnoreCase(at, 'auth') ? 1 : args.equalsIgnoreCase(at, 'auth2') ? 2 : 0;
 }
 
-/** Finds the keys of MIGRATE for CommandSpec.findKeys. A password may be the word KEYS. */
+/**
+ * Finds the key arguments of MIGRATE, for CommandSpec.findKeys. Option values are skipped, because a password may be
+ * the word KEYS.
+ */
 export function migratedKeys(args: Args, out: Int32Array): number {
   for (let at = FIRST_OPTION; at < args.count; at += 1 + valuesOf(args, at)) {
     if (!args.equalsIgnoreCase(at, 'keys')) continue;
@@ -51,8 +54,8 @@ function readOrder(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
 }
 
 /**
- * Returns the error for callers that cannot run MIGRATE, or null. They must have their reply before they release their
- * latches.
+ * Returns an error if the caller cannot run MIGRATE, or null. Such callers need the reply before they release their
+ * latches, but MIGRATE replies asynchronously.
  */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
@@ -80,8 +83,8 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /**
- * Returns a key and its history key. In a cluster they move together, the key first: apart, each node would have half a
- * history.
+ * Returns a key followed by its history key, as far as they exist and the user may migrate them. In cluster mode they
+ * are migrated together; otherwise each node would store half of the history.
  */
 function withHistory(ctx: CommandContext, name: string): string[] {
   const key = Buffer.from(keyOfHistory(name) ?? name, 'latin1');

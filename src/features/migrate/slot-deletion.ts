@@ -7,14 +7,14 @@ import { STATE } from '../../storage/shard/shared-memory.ts';
 import { entryOf } from '../nodes/held-slots.ts';
 
 /**
- * Paused writes do not stop the deletion, as in Redis: later cluster updates wait for it, and one of them may be what
- * resumes writes.
+ * As in Redis, the deletion ignores a write pause: later cluster updates wait for the deletion, and one of them may be
+ * the update that ends the pause.
  */
 const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotFull };
 
 /**
- * Deletes the keys of `slots`, and returns their number. `goesOn` is asked under the latch before each step; false
- * leaves the rest of that slot.
+ * Deletes the keys of `slots`, and returns their number. `shouldContinue` is called under the latch before each step;
+ * if it returns false, the rest of that slot is skipped.
  */
 export async function deleteSlotKeys(
   { access, executor, shardSteps }: WorkerThread,
@@ -26,10 +26,10 @@ export async function deleteSlotKeys(
     const key = markerKey(slot);
     for (let deleted = KEYS_PER_STEP; deleted > 0; total += deleted) {
       deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
-        // The keys of a replica are those of its master.
+        // A replica deletes nothing itself, because its keys must mirror its master's.
         if ((access.stateBits() & STATE.replica) !== 0 || !goesOn(slot)) return [];
         const entries = Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
-        // The marker goes last, so a restart finishes the work.
+        // Delete the marker key last, so that the deletion is resumed after a restart.
         const marker = entries.length > 1 ? entryOf(ks, key) : 0;
         return entries.filter((h) => h !== marker);
       });
@@ -38,7 +38,7 @@ export async function deleteSlotKeys(
   return total;
 }
 
-/** Deletes the marker keys of these slots, so their other keys are this node's own from now on. */
+/** Deletes the marker keys of these slots, which makes the remaining keys this node's own data instead of a copy. */
 export async function deleteMarkers({ access, shardSteps }: WorkerThread, slots: Iterable<number>): Promise<void> {
   for (const slot of slots) {
     const key = markerKey(slot);

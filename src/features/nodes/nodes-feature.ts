@@ -1,4 +1,4 @@
-/** What the features with several nodes share. It only declares their common settings. */
+/** A feature that only declares the settings shared by the multi-node features (Raft and cluster mode). */
 import type { Feature } from '../../server/main/feature.ts';
 import { NODES_SETTINGS } from './nodes-settings.ts';
 

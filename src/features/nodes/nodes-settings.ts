@@ -1,5 +1,6 @@
 /**
- * The address that a server gives to clients and other nodes. Raft, cluster mode and `cluster-ports` all announce it.
+ * Settings for the address that a server announces to clients and other nodes. Raft, cluster mode and `cluster-ports`
+ * all use them.
  */
 import { integer, type NamesOf, text } from '../../config/setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -9,7 +10,10 @@ function checkHostname(value: string): string | null {
   return /^[A-Za-z0-9.-]*$/.test(value) ? null : 'Hostnames may only contain alphanumeric characters, hyphens or dots';
 }
 
-/** The acceptor publishes the addresses of the nodes when it has checked its sockets. */
+/**
+ * These settings use `opensSockets` because the acceptor republishes the node addresses after it has checked its
+ * sockets.
+ */
 const ANNOUNCED = { opensSockets: true, implemented: true };
 
 export const NODES_SETTINGS = [
@@ -46,12 +50,15 @@ declare module '../../config/settings-table.ts' {
   interface FeatureSettings extends NamesOf<typeof NODES_SETTINGS> {}
 }
 
-/** Returns the setting with the port for clients that the other nodes use, too. */
+/** Returns the name of the setting for the client port to which other nodes connect. */
 export function clientPortSetting(settings: SettingsStore): 'port' | 'tls-port' {
   return settings.flag('tls-cluster') ? 'tls-port' : 'port';
 }
 
-/** Returns the error if that port is turned off, or null. `mode` is the subject of the sentence. */
+/**
+ * Returns an error message if the port chosen by `clientPortSetting` is disabled, or null. `mode` names the feature in
+ * the message, such as "Raft".
+ */
 export function missingPortError(settings: SettingsStore, mode: string): string | null {
   return settings.number(clientPortSetting(settings)) === 0
     ? `${mode} needs port, or tls-port with tls-cluster yes`

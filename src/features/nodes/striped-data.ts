@@ -1,8 +1,11 @@
-/** Regions and the nodes of `cluster-ports` need shards that are ranges of slots. */
+/** Raft regions and the nodes of `cluster-ports` require each shard to be a contiguous range of slots. */
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import { CANNOT_LOAD } from '../../server/main/startup.ts';
 
-/** Ends the server if its data set gives the slots to the shards in turn. Call it before the data is loaded. */
+/**
+ * Terminates the server if its data set assigns slots to shards round-robin, as cluster mode does. Call it before the
+ * data is loaded.
+ */
 export function refuseStripedData({ dataDirectory, startup }: Acceptor): void {
   if (!dataDirectory.hasDataSet || !dataDirectory.isStriped) return;
   startup.fatal(

@@ -1,5 +1,5 @@
 /**
- * The bytes of a log entry of the kind `data`. Numbers are little-endian.
+ * The payload format of a `data` log entry. Numbers are little-endian. A part contains the records of one shard.
  *
  *   version (1 byte) │ the leader's unix ms (Float64) │ part │ part …          parts ascend by shard
  *   part:  shard (2 bytes) │ length (4 bytes) │ records as RESP commands       each part begins in database 0
@@ -14,12 +14,15 @@ export interface EntryPart {
   readonly records: Buffer;
 }
 
-/** The advice for getting past a record of a Raft log that no member can apply. */
+/** Tells the operator how to skip a record in the Raft log that no member can apply. */
 export const ADVICE_FOR_BAD_ENTRIES =
   'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
   'files and makes that member a new group (docs/guide/raft.md, "When a log entry cannot be applied").';
 
-/** Thrown when a log entry cannot be applied. Later log entries build on it, so the data is of no use any more. */
+/**
+ * Thrown when a log entry cannot be applied. Later log entries depend on it, so the state machine is unusable
+ * afterwards.
+ */
 export class BadEntryError extends Error {
   /** The offset of the bad record in the bytes of the log entry. */
   readonly offset: number;
@@ -41,7 +44,7 @@ export function writePartHead(entry: Buffer, at: number, shard: number, length: 
   return entry.writeUInt32LE(length, entry.writeUInt16LE(shard, at));
 }
 
-/** Returns the time at which the leader cut the log entry, in unix ms. */
+/** Returns the time at which the leader created the log entry, in Unix ms. */
 export function timeOfEntry(entry: Buffer): number {
   return entry.readDoubleLE(1);
 }

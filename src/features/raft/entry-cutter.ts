@@ -1,13 +1,14 @@
 /**
- * The leader's side of the journals: copies published records into log entries, and moves the durable positions when
- * log entries commit.
+ * Turns the leader's journals into Raft log entries. A *cut* copies all newly published records into one log entry.
+ * When log entries commit, the durable positions of the journals advance.
  *
  *                  durable              written               head
  *   journal  ─────────┬────────────────────┬───────────────────┬────
- *           committed │ in log entries          │ for the next cut  │
+ *           committed │ in log entries     │ for the next cut  │
  *
- * Invariant 1: a log entry ends at heads that all shards had at one moment, between transactions. So each operation in
- *              the log has in front of it all operations that it may have seen (rule "a log entry is a moment").
+ * Invariant 1: a log entry ends at a consistent cut: the heads of all shards at one point in time, between
+ * transactions. So each operation in the log is preceded by all operations whose effects it may have seen
+ * (rule "a log entry is a moment").
  */
 
 import Denque from 'denque';
@@ -20,7 +21,7 @@ import { inSlices } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
-/** Cuts the log entries of one region from the journals of its shards, without taking a latch. */
+/** Builds the log entries of one region from the journals of its shards, without taking a latch. */
 export class EntryCutter {
   private readonly first: number;
   private readonly control: JournalControl;
@@ -31,7 +32,7 @@ export class EntryCutter {
   private readonly uncommitted = new Denque<{ index: number; ends: number[] }>();
   private hasFence = false;
 
-  /** A new cutter is created each time the node begins to lead. */
+  /** A new EntryCutter is created each time the node becomes leader. */
   constructor(memory: JournalMemory, { first, end }: ShardRange) {
     this.first = first;
     this.control = new JournalControl(memory);
@@ -43,13 +44,19 @@ export class EntryCutter {
     }
   }
 
-  /** Makes the next cut end at these heads of the region's shards, which a snapshot has read under their latches. */
+  /**
+   * Makes the next cut end at these journal heads of the region's shards, which a snapshot has read under the shard
+   * latches.
+   */
   fence(heads: readonly number[]): void {
     this.headLows.set(heads);
     this.hasFence = true;
   }
 
-  /** Returns the bytes of the log entry at `index`, or null if nothing was published. `nowMs` is in unix ms. */
+  /**
+   * Copies the newly published records into the payload of the log entry at `index`. Returns null if there are none.
+   * `nowMs` is in Unix ms.
+   */
   cut(index: number, nowMs: number): Buffer | null {
     if (this.hasFence) this.hasFence = false;
     else this.captureHeads();
@@ -72,7 +79,10 @@ export class EntryCutter {
     return entry;
   }
 
-  /** Moves the durable positions past the log entries up to `index`. Returns false if none has moved. */
+  /**
+   * Advances the durable journal positions past the log entries up to `index`. Returns false if no further log entry
+   * was committed.
+   */
   commit(index: number): boolean {
     const { uncommitted, words } = this;
     let ends: number[] | null = null;
@@ -88,8 +98,8 @@ export class EntryCutter {
   }
 
   /**
-   * Reads the heads until they equal those read before. The loop ends, because writers wait for their replies or for
-   * free space in the journal.
+   * Reads the journal heads repeatedly until two consecutive reads agree and no transaction was in progress. The loop
+   * terminates because writers eventually wait for their replies or for free space in the journal.
    */
   private captureHeads(): void {
     const { i32 } = this.words[0];
@@ -101,7 +111,7 @@ export class EntryCutter {
     }
   }
 
-  /** Reads the heads into `headLows`. Returns true if one has moved since the last call. */
+  /** Reads the journal heads into `headLows`. Returns true if any head has advanced since the last call. */
   private readHeads(): boolean {
     const { words, headLows } = this;
     let hasMoved = false;

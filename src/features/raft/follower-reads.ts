@@ -1,15 +1,15 @@
-/** Decides when a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
+/** Decides when a follower may serve a read. A consistency token lists a commit index for each region: `0:17,1:4`. */
 import { MODE, type RaftWords, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
 import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
-/** How a connection has chosen to read. RaftClient describes the fields. */
+/** The read consistency that a connection has chosen. RaftClient documents the fields. */
 export interface ReadChoice {
   readonly readMode: number;
   readonly staleMs: number;
   readonly afterToken: string;
 }
 
-/** Limits the token that a connection keeps on the heap. A token that names all regions is shorter than this. */
+/** Limits the heap memory that a connection's token can use. A token that lists all regions is shorter than this. */
 const MAX_TOKEN_LENGTH = 8192;
 const TOKEN = /^\d{1,3}:\d{1,15}(,\d{1,3}:\d{1,15}){0,1023}$/;
 
@@ -19,8 +19,8 @@ export function tokenOf(regions: readonly RegionWords[]): string {
 }
 
 /**
- * Returns the indexes by region, or null if the token is malformed. Tokens may be joined by commas: the highest index
- * counts.
+ * Returns the token's log indexes, indexed by region, or null if the token is malformed. Several tokens may be joined
+ * by commas; the highest index of each region is used.
  */
 export function parseToken(token: string): number[] | null {
   if (token.length > MAX_TOKEN_LENGTH || !TOKEN.test(token)) return null;
@@ -32,20 +32,20 @@ export function parseToken(token: string): number[] | null {
   return indexes;
 }
 
-// The last parsed token is cached, because the commands of a batch have the same one.
+// The last parsed token is cached, because all commands of a batch use the same token.
 let lastToken = '';
 let lastIndexes: number[] = [];
 
 /**
- * Returns the token's index for a region. A region that it does not name was split off later, so the index of its
- * parent counts.
+ * Returns the token's log index for a region. A region that the token does not list was split off later, so the index
+ * of its parent region is used.
  */
 function indexIn(token: string, region: number): number {
   if (token !== lastToken) lastIndexes = parseToken((lastToken = token))!;
   return lastIndexes[region] ?? (region === 0 ? 0 : indexIn(token, parentOfRegion(region)));
 }
 
-/** Returns true if the last token names a region whose shards this node still counts as part of `region`. */
+/** Returns true if the last parsed token lists a region that this node has not yet split off from `region`. */
 function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
   for (let other = region + 1; other < lastIndexes.length; other++)
     if (lastIndexes[other] > 0 && regionOfShard[firstShardOf(other, regionOfShard.length)] === region) return true;
@@ -53,8 +53,8 @@ function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
 }
 
 /**
- * Returns true if this node follows the region, and its data is recent enough for the connection's read mode (`stale`
- * or `after`).
+ * Returns true if this node is a follower of the region and its data is recent enough for the connection's read mode
+ * (`stale` or `after`).
  */
 export function followerServes(
   raft: RaftWords,

@@ -3,8 +3,8 @@ import type { Members } from './core/raft-types.ts';
 import type { Done, RegionStore } from './region-ports.ts';
 
 /**
- * Makes the empty store of region 0 that of a new group. `snapshotPath` names a synced file with the data that it
- * begins with.
+ * Bootstraps a new group in the empty store of region 0. `snapshotPath` names a synced file with the initial data, or
+ * is null to start empty.
  */
 export function foundGroup(
   store: RegionStore,

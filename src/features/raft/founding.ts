@@ -1,26 +1,29 @@
 /**
- * The first start with `raft-peers`, without sockets or files: what a node without a group answers, and what it does
- * with the answers of all peers.
+ * The bootstrap protocol for the first start with `raft-peers`, without I/O: how a node without a group answers its
+ * peers, and how it evaluates their answers. The *founder* is the node that creates the group.
  *
- * Invariant 1: only the first peer founds, and only after the same peers have said in two rounds that they have no
- *              group.
- * Invariant 2: all peers are voters from the first log entry on, under ids that they have stored. So no write rests on
- *              one disk.
- * Invariant 3: a node that has answered the second round drops what it had heard of a group until then. That group's
- *              disks are gone. All of this assumes that an entry of the list leads to one server at a time.
+ * Invariant 1: only the first peer founds a group, and only after the same peers have reported in two consecutive
+ * rounds that they belong to no group.
+ *
+ * Invariant 2: all peers are voters from the first log entry on, with ids that they have persisted. So no write depends
+ * on a single disk.
+ *
+ * Invariant 3: a node that has answered the second round discards any information about a group that it received
+ * before, because that group's disks are gone. All invariants assume that each entry of `raft-peers` resolves to one
+ * server at a time.
  */
 import { isVoter } from './core/members.ts';
 import type { Member, Members, NodeAddress, NodeId } from './core/raft-types.ts';
 import type { GroupFacts } from './store/node-identity.ts';
 
-/** The argument of CLUSTER RAFT-JOIN. FOUND is the second round. */
+/** The argument of CLUSTER RAFT-JOIN: PEER in the first round, FOUND in the second, confirming round. */
 export type Question = 'PEER' | 'FOUND';
 
 export interface WaitingPeer {
   readonly kind: 'waiting';
   readonly node: NodeId;
   readonly peers: readonly string[];
-  /** It is null until the node has found itself in the list. */
+  /** Null until the node has identified its own entry in `raft-peers`. */
   readonly address: NodeAddress | null;
   readonly hasData: boolean;
 }
@@ -31,9 +34,12 @@ export interface MemberPeer {
   readonly members: Members;
   readonly term: number;
   readonly leader?: Member;
-  /** The member's own `raft-peers`. It is empty or missing without that setting. */
+  /** The member's own `raft-peers`. Empty or missing if the member does not use that setting. */
   readonly peers?: readonly string[];
-  /** True if the group began without data, and the member's log has only the first log entry, which is `members`. */
+  /**
+   * True if the group started without data and the member's log contains only the first log entry, whose content is
+   * `members`.
+   */
   readonly isNew?: boolean;
 }
 
@@ -45,8 +51,8 @@ export type FirstStep =
   | { kind: 'confirm' }
   | { kind: 'found'; members: Members }
   /**
-   * The founder has made this node a voter already. The node stores `firstMembers` as its first log entry, so the group
-   * outlives the founder.
+   * The founder has already made this node a voter. The node stores `firstMembers` as its first log entry, so that the
+   * group survives the loss of the founder.
    */
   | { kind: 'accept'; group: GroupFacts; firstMembers?: Members }
   | { kind: 'join'; group: GroupFacts; leader: Member; address: NodeAddress };
@@ -55,7 +61,8 @@ const wait = (reason: string): FirstStep => ({ kind: 'wait', reason });
 const STRANGER: PeerAnswer = { kind: 'silent', reason: 'it is a member whose raft-peers has no entry of this list' };
 
 /**
- * Is driven in rounds: the caller puts the question of `beginRound` to all peers, and passes the answers to `decide`.
+ * The bootstrap state machine of one node. In each round, the caller sends the question returned by `beginRound` to all
+ * peers and passes their answers to `decide`.
  */
 export class Founding {
   private own: WaitingPeer;
@@ -63,13 +70,14 @@ export class Founding {
   private entry = -1;
   private question: Question = 'PEER';
   private isConfirming = false;
-  /** The ids that have answered the first round. */
+  /** The comma-separated ids of the peers that answered the first round. */
   private firstIds = '';
-  /** True if the answers of the present round must not lead into a group (invariant 3). */
+  /** True if the node must not join a group based on the answers of the current round (invariant 3). */
   isRoundVoid = false;
 
   /**
-   * `peers` has `host:port` of each entry. `addressAt` returns the address of this node, given that it is that entry.
+   * `peers` contains `host:port` of each entry of `raft-peers`. `addressAt` returns this node's address, assuming that
+   * the given entry refers to this node.
    */
   constructor(node: NodeId, peers: readonly string[], hasData: boolean, addressAt: (entry: number) => NodeAddress) {
     this.own = { kind: 'waiting', node, peers, address: null, hasData };
@@ -81,14 +89,16 @@ export class Founding {
     return this.own;
   }
 
-  /** Returns the question for all entries of the list, including this node's own. */
+  /**
+   * Starts a round, and returns the question to send to all entries of `raft-peers`, including this node's own entry.
+   */
   beginRound(): Question {
     this.question = this.isConfirming ? 'FOUND' : 'PEER';
     this.isConfirming = this.isRoundVoid = false;
     return this.question;
   }
 
-  /** Takes the answers of a round, in the order of the list. */
+  /** Evaluates the answers of a round, given in the order of `raft-peers`, and returns the next step. */
   decide(answers: readonly PeerAnswer[]): FirstStep {
     const found = answers.findIndex((answer) => answer.kind === 'waiting' && answer.node === this.own.node);
     if (found >= 0) {
@@ -102,7 +112,10 @@ export class Founding {
     return members.length > 0 ? this.enter(members, isComplete) : this.found(answers);
   }
 
-  /** A name may still lead to an IP address that a member of another group has got since. */
+  /**
+   * Returns true if the answer comes from a member of an unrelated group. A host name may still resolve to an IP
+   * address that has since been reassigned to such a member.
+   */
   private isStranger(answer: PeerAnswer): boolean {
     const peers = (answer.kind === 'member' && answer.peers) || [];
     return peers.length > 0 && !peers.some((peer) => this.own.peers.includes(peer));
@@ -140,7 +153,8 @@ export class Founding {
     }
     if (nodes[0].id !== this.own.node) return wait(`${peers[0]} has not founded the group`);
     const ids = nodes.map(({ id }) => id).join();
-    // A peer with a new id may have been a member between the rounds, and have told the others of its group.
+    // Found the group only if both rounds returned the same ids. A peer with a new id may have been a member between
+    // the rounds, and may have announced its group to the other peers.
     if (this.question === 'FOUND' && ids === this.firstIds) return { kind: 'found', members: { nodes } };
     this.firstIds = ids;
     this.isConfirming = true;

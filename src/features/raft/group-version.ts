@@ -1,17 +1,19 @@
 /**
- * The version of a group says what all its members understand. A log entry, message, call or file that an earlier
- * program cannot read may be used only if `allUnderstand` says so. docs/internals/formats.md lists the versions.
+ * The group version is the highest format and protocol version that all members support. A log entry, message, call or
+ * file that an older release cannot read may be used only if `allUnderstand` returns true. docs/internals/formats.md
+ * lists the versions.
  *
- * Invariant 1: the leader of region 0 raises the version only while every member, also every learner, has announced it
- *              on an open link. A new group has the version of its founder.
- * Invariant 2: the version counts as soon as it is in the log, like the members. From then on the node refuses older
- *              programs.
+ * Invariant 1: the leader of region 0 raises the version only while every member, including learners, has announced
+ * that version on an open link. A new group starts with the version of its founder.
+ *
+ * Invariant 2: like a membership change, a new version takes effect as soon as it is appended to the log. From then on
+ * the node rejects connections from older releases.
  */
 import type { Members } from './core/raft-types.ts';
 
-/** Programs of this version announce nothing. */
+/** The version assumed for a peer that announces no version. */
 export const FIRST_VERSION = 1;
-/** The highest version that this program understands. */
+/** The highest group version that this release supports. */
 export const OWN_VERSION = 5;
 
 /** Returns the version of a group, given the members of its region 0. */
@@ -19,7 +21,7 @@ export function versionOf(members: Members): number {
   return members.version ?? FIRST_VERSION;
 }
 
-/** Returns true if every member understands `version`, given the members of region 0. */
+/** Returns true if every member supports `version`, given the members of region 0. */
 export function allUnderstand(members: Members, version: number): boolean {
   return versionOf(members) >= version;
 }

@@ -1,7 +1,4 @@
-/**
- * The group as this node knows it, read from the shared words. INFO, CLUSTER, SENTINEL and the routing of commands use
- * it.
- */
+/** This node's view of the group, read from shared memory. Used by INFO, CLUSTER, SENTINEL and command routing. */
 import { isVoter, NO_MEMBERS } from './core/members.ts';
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
 import { versionOf } from './group-version.ts';
@@ -17,7 +14,7 @@ export function membersOf(raft: RaftWords): readonly Member[] {
   return raft.regions[0].description.read()?.members.nodes ?? [];
 }
 
-/** Returns the version of the group: every member understands it (group-version.ts). */
+/** Returns the group version, which every member supports (group-version.ts). */
 export function groupVersion(raft: RaftWords): number {
   return versionOf(raft.regions[0].description.read()?.members ?? NO_MEMBERS);
 }
@@ -33,17 +30,17 @@ export function leaderOf(raft: RaftWords, region = 0): Member | null {
   return memberOf(raft, raft.regions[region].status[STATUS.leader]);
 }
 
-/** Returns the regions that have shards. */
+/** Returns the regions that currently own shards. */
 export function openRegions(raft: RaftWords): RegionWords[] {
   return raft.regions.slice(0, raft.count).filter(({ number }) => raft.regionOfShard.includes(number));
 }
 
-/** Returns true if the node `id` is a voter of every region. Each region promotes its learners at its own time. */
+/** Returns true if the node `id` is a voter in every region. Each region promotes its learners independently. */
 export function votesEverywhere(raft: RaftWords, id: NodeId): boolean {
   return openRegions(raft).every(({ description }) => isVoter(description.read()?.members ?? NO_MEMBERS, id));
 }
 
-/** Returns the sum of the terms of all regions, which rises with an election in any of them. */
+/** Returns the sum of the terms of all regions, which increases with an election in any region. */
 export function termSum(raft: RaftWords): number {
   return openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);
 }
@@ -66,13 +63,14 @@ export function followersOf(raft: RaftWords): Member[] {
   return membersOf(raft).filter(({ id }) => !leadsAny(raft, id));
 }
 
-/** Returns the 40 hex digits by which CLUSTER and SENTINEL name a node. */
+/** Returns the 40-digit hexadecimal node id used in CLUSTER and SENTINEL replies. */
 export function nodeName(raft: RaftWords, id: NodeId): string {
   return (id.toString(16).padStart(8, '0') + (raft.node.read()?.groupId ?? '')).padEnd(40, '0').slice(0, 40);
 }
 
 /**
- * Returns the age of a region's data: it lacks at most the writes of this many ms. Returns -1 if the age is unknown.
+ * Returns the staleness of a region's data in ms: all writes committed longer ago have been applied. Returns -1 if the
+ * staleness is unknown.
  */
 export function dataAgeMs({ status }: RegionWords, uptimeMs: number): number {
   const age = uptimeMs - status[STATUS.freshAtMs];

@@ -21,7 +21,7 @@ import {
 import { MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
 
 const MODE_NAMES = Object.keys(MODE);
-/** The worst comes first. */
+/** The states in which a region's data is unavailable, most severe first. */
 const STATES_WITHOUT_DATA = ['repairing', 'loading', 'deposed'];
 
 function roleIn(raft: RaftWords, region: RegionWords): string {
@@ -57,8 +57,8 @@ function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number) {
 type RegionFields = ReturnType<typeof regionFields>;
 
 /**
- * Returns the fields of all regions together. Each that can show trouble shows that of any region. The log indexes and
- * the lease are those of region 0.
+ * Aggregates the fields of all regions. A field that can indicate a problem reports the problem of any region. The log
+ * indexes and the lease are taken from region 0.
  */
 function groupFields(raft: RaftWords, regions: readonly RegionFields[]): RegionFields {
   const [first] = regions;
@@ -115,9 +115,9 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
 }
 
 /**
- * Writes INFO replication of a member, because Sentinel clients check the role. The offsets are log indexes of region
- * 0. A leader that has a replication stream shows the offsets of that instead, so that they can be compared with those
- * of its replicas.
+ * Writes INFO replication for a member, because Sentinel clients check the role. The offsets are log indexes of region
+ * 0. A leader with an open replication stream reports the stream's offsets instead, so that they can be compared with
+ * the offsets of its replicas.
  */
 export function memberReplication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream } = source;

@@ -1,10 +1,10 @@
 /**
- * Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its log entries.
- * docs/internals/formats.md has the table.
+ * The wire format of Raft messages: kind, region, the fields of that kind as doubles, and for `append` the log entries.
+ * docs/internals/formats.md describes the layout.
  */
 import { type AppendAnswer, ENTRY_KINDS, type LogEntry, type Message, SPACES } from './core/raft-types.ts';
 
-/** Thrown when bytes are not a valid message. It ends the link, not the server. */
+/** Thrown when received bytes are not a valid message. The link is closed; the server keeps running. */
 export class BadMessageError extends Error {}
 
 type FieldsOf<K> = Record<
@@ -13,7 +13,7 @@ type FieldsOf<K> = Record<
 >;
 
 const ENVELOPE = { from: 'number', to: 'number', term: 'number' } as const;
-/** The order of kinds and fields is the format. */
+/** The order of the kinds and of their fields defines the wire format, so it must not change. */
 const FIELDS: { [K in Message['kind']]: FieldsOf<K> } = {
   vote: { ...ENVELOPE, isPreVote: 'flag', isTransfer: 'flag', lastIndex: 'number', lastTerm: 'number' },
   voted: { ...ENVELOPE, isPreVote: 'flag', isGranted: 'flag' },
@@ -34,7 +34,7 @@ const KINDS = Object.keys(FIELDS);
 const LAYOUTS = Object.values(FIELDS).map((fields) =>
   Object.entries(fields).map(([name, form], i) => ({ name, isFlag: form === 'flag', at: 2 + 8 * i })),
 );
-/** An answer may end with up to three further numbers. */
+/** The valid lengths of the optional trailer of an `appended` message: one to three additional numbers. */
 const ANSWER_END_BYTES = [8, 16, 24];
 const ENTRY = { kind: 0, term: 1, length: 7, bytes: 13 } as const;
 
@@ -106,7 +106,7 @@ export function decodeMessage(bytes: Buffer): Message {
   return message as unknown as Message;
 }
 
-/** Decodes the optional end of an answer. */
+/** Decodes the optional trailer of an `appended` message. */
 function decodeTrouble(bytes: Buffer, at: number): Pick<AppendAnswer, 'failedIndex' | 'space' | 'promiseMs'> {
   const failedIndex = decodeNumber(bytes, at, 'failedIndex');
   if (bytes.length === at + 8) return { failedIndex };

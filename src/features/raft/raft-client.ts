@@ -1,4 +1,4 @@
-/** What a member of a Raft group keeps for each client. */
+/** The per-client state on a member of a Raft group. */
 
 import type { User } from '../../engine/acl/user.ts';
 import { ClientState } from '../../engine/api/session/client-state.ts';
@@ -12,30 +12,36 @@ declare module '../../engine/api/session/client-state.ts' {
   }
 }
 
-/** Is created by `raftClient`. `reset` ends what is relayed, and restores the standard read mode. */
+/**
+ * The Raft state of one connection, created by `raftClient`. `reset` closes the relay links and restores the default
+ * read mode.
+ */
 export class RaftClient extends ClientState {
   /** A READ_MODE number. */
   readMode: number = READ_MODE.standard;
-  /** The max age of a follower's data, with READ_MODE.stale. */
+  /** The maximum staleness of a follower's data that READ_MODE.stale accepts, in ms. */
   staleMs = 0;
-  /** The token that a follower must have applied, with READ_MODE.after. */
+  /** The consistency token whose log indexes a follower must have applied, for READ_MODE.after. */
   afterToken = '';
   /** True once another node has run a data command of this connection. */
   hasUsedOtherNode = false;
   /**
-   * The last write that ran on this node is committed when this shard is durable up to this position. The shard is -1
-   * before the first.
+   * The shard and journal position of the connection's last write on this node. That write is committed once the shard
+   * is durable up to the position. The shard is -1 before the first write.
    */
   lastWriteShard = -1;
   lastWritePosition = 0;
-  /** The client's commands at other members, or null if it has none. */
+  /** The state of the commands relayed to other members, or null if nothing is relayed. */
   relayed: Relayed | null = null;
-  /** A LINK_STATE number, and the challenge of the link. */
+  /**
+   * Whether this connection is a relay link from another member (a LINK_STATE value), and the nonce of the link's
+   * authentication challenge.
+   */
   linkState: number = LINK_STATE.none;
   linkNonce = '';
   /**
-   * The rights that a link's client has at its own node, or null if they are not limited. They are the session's
-   * `scriptUser`.
+   * For a relay link: the ACL rights of the client on its own node, or null if they are unrestricted. They are used as
+   * the session's `scriptUser`.
    */
   linkRights: { readonly text: string; readonly user: User } | null = null;
 
@@ -51,7 +57,7 @@ export class RaftClient extends ClientState {
     return this.relayed?.isBlocked === true;
   }
 
-  /** A link never times out here: the timeout of the client's own node applies. */
+  /** A relay link never times out on this node: the idle timeout of the client's own node applies. */
   override get mayTimeOut(): boolean {
     return !this.isBusy && this.linkState === LINK_STATE.none;
   }

@@ -1,4 +1,4 @@
-/** The feature Raft: a group of nodes that commit each write by a majority. */
+/** The Raft feature: a group of nodes that commits each write on a majority. */
 
 import { failingWith } from '../../engine/api/feature-declarations.ts';
 import type { Feature } from '../../server/main/feature.ts';
@@ -42,7 +42,7 @@ declare module '../../server/threads/thread-messages.ts' {
   }
 }
 
-// The master's data would reach this member only, and the next leader would not have it.
+// REPLICAOF is rejected because the master's data would reach only this member, and the next leader would not have it.
 const noReplicaof = failingWith('ERR REPLICAOF not allowed in a Raft group.');
 
 export const RAFT: Feature = {

@@ -1,7 +1,7 @@
 /**
- * The reasons why a member of a Raft group is not ready. A ready member is a voter of every region, and its data was
- * complete a moment ago. So the group keeps its majority if a rolling restart stops the next member only when the last
- * one is ready.
+ * Readiness checks for a member of a Raft group. A ready member is a voter in every region, and its data was recently
+ * up to date. So a rolling restart preserves the quorum if it stops the next member only after the previous one is
+ * ready.
  */
 import type { HealthCheck } from '../../engine/stats/health.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
@@ -10,22 +10,26 @@ import { NOBODY, type NodeId } from './core/raft-types.ts';
 import { dataAgeMs, openRegions, ownId } from './group-view.ts';
 import { MODE, type RegionDescription, type RegionWords, STATUS } from './raft-memory.ts';
 
-/** The data of a ready member is at most this old, or this many election timeouts if that is longer. */
+/**
+ * The maximum staleness of a ready member's data is MAX_AGE_MS, or MAX_AGE_ELECTIONS election timeouts if that is
+ * longer.
+ */
 const MAX_AGE_MS = 3000;
 const MAX_AGE_ELECTIONS = 2;
 
-/** How a node stands in a region. */
+/** The readiness of a node within one region. Only `current` is ready. */
 export type Standing = 'no-group' | 'removed' | 'no-leader' | 'learner' | 'behind' | 'current';
 
 /**
- * Returns the standing of the node `id`. `uptimeMs` is the present time, and data that is older than `maxAgeMs` is
- * behind.
+ * Returns the readiness of the node `id` in a region. `uptimeMs` is the current time; data staler than `maxAgeMs`
+ * counts as `behind`.
  */
 export function standingIn(region: RegionWords, id: NodeId, uptimeMs: number, maxAgeMs: number): Standing {
   const members = region.description.read()?.members;
-  // A region that a split has just made has no members until its leader has sent the log.
+  // A region just created by a split has no members until its leader has sent the log.
   if (members === undefined || members.nodes.length === 0) return region.number === 0 ? 'no-group' : 'behind';
-  // A new node is not among the members of the log's old entries either, but it hears a leader.
+  // Report `removed` only if no leader is known: a new node is also missing from the membership in old log entries, but
+  // it receives messages from a leader.
   if (region.status[STATUS.leader] === NOBODY) return memberOf(members, id) === undefined ? 'removed' : 'no-leader';
   if (!isVoter(members, id)) return 'learner';
   const ageMs = dataAgeMs(region, uptimeMs);

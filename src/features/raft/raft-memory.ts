@@ -1,15 +1,16 @@
 /**
- * What all threads know of the regions. It exists only with Raft on.
+ * The region state shared by all threads. It is allocated only if Raft is enabled.
  *
  *   layout         Int32: the number of regions, then the region of each shard
  *   words          for each region: the status as Float64; then its MODE, and its TICKET counters, each on a cache line
  *                  of its own; the followers' ids
  *   descriptions   JSON for each region
  *
- * Invariant 1: a mode changes under all latches, together with the generation of the state word
- *              (rule "decide under the latch"). Only a log entry that fails sets the mode `loading` under fewer
- *              latches, namely those of the shards that it has changed.
- * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
+ * Invariant 1: a region's mode changes under all latches, together with the generation of the state word
+ * (rule "decide under the latch"). The only exception is a log entry that fails to apply: it sets the mode `loading`
+ * under the latches of the shards that it has modified.
+ *
+ * Invariant 2: only the Raft thread writes the status. It stores `committed` before it advances a durable position.
  */
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
@@ -18,29 +19,32 @@ import { PROCESS, type SharedMemory, STATE } from '../../storage/shard/shared-me
 import type { Members, NodeId, Role } from './core/raft-types.ts';
 import type { ApplyFailure, RegionStatus } from './region-ports.ts';
 
-/** What commands may do with the shards of a region. */
+/** The mode of a region, which determines what commands may do with its shards. */
 export const MODE = {
-  /** Memory is empty or incomplete. */
+  /** The in-memory data is empty or incomplete. */
   loading: 0,
-  /** Memory has committed log entries only. */
+  /** The in-memory data reflects only committed log entries. */
   following: 1,
-  /** The node has stopped leading. Workers fail the replies that they hold. */
+  /** The node has lost leadership. Workers replace the replies that await a commit with errors. */
   deposed: 2,
-  /** The node leads, but commands wait for a transfer or a split. */
+  /** The node is leader, but commands wait for a leadership transfer or a split to finish. */
   paused: 3,
   leading: 4,
 } as const;
 
 /**
- * How a connection reads (CLIENT CONSISTENCY). Up to `lease`, a lower number waits for more. `standard`: the setting
- * raft-reads decides.
+ * The read consistency of a connection (CLIENT CONSISTENCY). From `log` to `lease`, a lower number is stricter.
+ * `standard` uses the setting raft-reads.
  */
 export const READ_MODE = { standard: 0, log: 1, index: 2, lease: 3, stale: 4, after: 5 } as const;
 
-/** What a read can wait for: a committed log entry, or the answer of a majority. */
+/**
+ * The confirmation that a read can wait for: a committed log entry (`log`), or a heartbeat round acknowledged by a
+ * majority (`index`, as in ReadIndex).
+ */
 export const TICKET = { log: 0, index: 1 } as const;
 
-/** Float64 words of a region. RegionStatus describes them. */
+/** Indexes of a region's Float64 status words. RegionStatus documents the fields. */
 export const STATUS = {
   term: 0,
   leader: 1,
@@ -49,22 +53,22 @@ export const STATUS = {
   committed: 4,
   applied: 5,
   snapshotIndex: 6,
-  /** These two are times of Clock.uptimeMs. */
+  /** This word and the next are timestamps of Clock.uptimeMs. */
   leaseUntilMs: 7,
   freshAtMs: 8,
 } as const;
-/** The first of the words with the confirmed tickets, indexed by TICKET. */
+/** The index of the first of the words that store the newest confirmed ticket of each TICKET kind. */
 const CONFIRMED = 9;
-/** This word is 1 if WAIT has counted copies, and must be woken when there are more. */
+/** This word is 1 if a WAIT command has counted follower acknowledgements and must be woken when more arrive. */
 const COPIES_ASKED = 11;
-/** The number of followers, then the last stored log entry of each. WAIT counts at most MAX_FOLLOWERS. */
+/** The number of followers, followed by the match index of each follower. WAIT counts at most MAX_FOLLOWERS. */
 const FOLLOWERS = 12;
 const MAX_FOLLOWERS = 35;
 const MODE_WORD = 48;
 const REPAIRING_WORD = 49;
 const GROUP_FULL_WORD = 50;
 const TICKETS_AT = 448;
-/** The byte offset of the followers' ids, which are Float64 in the order of their log entries. */
+/** The byte offset of the followers' ids, stored as Float64 in the same order as their match indexes. */
 const FOLLOWER_IDS_AT = 512;
 const REGION_BYTES = 832;
 const DESCRIPTION_BYTES = 32 * 1024;
@@ -78,7 +82,7 @@ export interface RegionDescription {
   readonly repairs: number;
 }
 
-/** The facts about this node. The Raft thread writes them. */
+/** Information about this node that the Raft thread publishes to the other threads. */
 export interface NodeFacts {
   readonly id: NodeId;
   /** The id of the group, in hexadecimal. */
@@ -86,15 +90,15 @@ export interface NodeFacts {
   readonly secret: string;
   /** The members to which this node has no working link. */
   readonly unreachable: readonly NodeId[];
-  /** How often this node has found, as leader, that the disk of a member is an old copy. */
+  /** How many times this node, as leader, has detected a member whose disk was restored from an old copy. */
   readonly staleDisks?: number;
   /** The members that have announced an earlier version than this node's on an open link. */
   readonly olderMembers?: readonly NodeId[];
-  /** True while this node knows no address at which the other members reach it. */
+  /** True while this node has not found an address at which the other members can reach it. */
   readonly lacksAddress?: boolean;
-  /** The revision of the group's users that is in force here, or 0. */
+  /** The revision of the group's ACL users that is active on this node, or 0. */
   readonly usersRevision?: number;
-  /** The election timeout that is in force here. */
+  /** The election timeout currently used by this node. */
   readonly electionMs?: number;
 }
 
@@ -117,8 +121,8 @@ export function createRaftMemory(shards: number): RaftMemory {
 }
 
 /**
- * Creates the memory for the shards of `shared`, and makes all commands pass the region gate, because this node leads
- * nothing yet.
+ * Creates the Raft memory for the shards of `shared`, and sets STATE.asksPlacement so that the region gate checks every
+ * command, because this node leads no region yet.
  */
 export function closedRaftMemory(shared: SharedMemory): RaftMemory {
   new Int32Array(shared.process)[PROCESS.state] |= STATE.asksPlacement;
@@ -130,7 +134,7 @@ export class RegionWords {
   readonly number: number;
   /** The status words, indexed by STATUS. */
   readonly status: Float64Array;
-  /** It reads as null until the Raft thread has opened the region. */
+  /** Reads as null until the Raft thread has opened the region. */
   readonly description: SharedJson<RegionDescription>;
   private readonly tickets: BigInt64Array;
   private readonly followerIds: Float64Array;
@@ -162,7 +166,10 @@ export class RegionWords {
     this.status[REPAIRING_WORD] = +isRepairing;
   }
 
-  /** True if this node leads the region, and no majority has disk space. It changes like the mode (invariant 1). */
+  /**
+   * True if this node leads the region and no majority has free disk space. Changes under all latches, like the mode
+   * (invariant 1).
+   */
   get isGroupFull(): boolean {
     return this.status[GROUP_FULL_WORD] !== 0;
   }
@@ -171,7 +178,7 @@ export class RegionWords {
     this.status[GROUP_FULL_WORD] = +isFull;
   }
 
-  /** True if memory has reached a commit index that a leader named, since the last load. */
+  /** True if, since the last load, the applied index has reached a commit index reported by a leader. */
   get hasCaughtUp(): boolean {
     const { status } = this;
     const hasAll =
@@ -179,7 +186,10 @@ export class RegionWords {
     return hasAll || status[STATUS.freshAtMs] > Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns a new ticket. A worker takes one after reads have run. `kind` is a TICKET number. */
+  /**
+   * Returns a new read ticket: a sequence number that the Raft thread later confirms. A worker takes a ticket after its
+   * reads have run. `kind` is a TICKET value.
+   */
   takeTicket(kind: number): number {
     return Number(Atomics.add(this.tickets, kind, 1n)) + 1;
   }
@@ -193,8 +203,8 @@ export class RegionWords {
   }
 
   /**
-   * Returns the number of followers that have stored the log entry at `index`, and asks to be woken on news. Only a
-   * leader knows this.
+   * Returns the number of followers that have persisted the log entry at `index`, and requests a wake-up on the next
+   * status update. Meaningful only on the leader.
    */
   followersWith(index: number): number {
     const { status } = this;
@@ -203,8 +213,8 @@ export class RegionWords {
   }
 
   /**
-   * Returns how many log entries each follower lacks. Only a leader knows this, and only of followers that have
-   * confirmed a log entry to it.
+   * Returns how many log entries each follower is behind. Available only on the leader, and only for followers that
+   * have acknowledged a log entry.
    */
   followerLags(): [id: NodeId, entries: number][] {
     const { status } = this;
@@ -214,7 +224,7 @@ export class RegionWords {
     );
   }
 
-  /** Returns true if `followersWith` has been called since the last call. */
+  /** Returns true if `followersWith` has been called since the last call of this method. */
   takeCopiesAsked(): boolean {
     if (this.status[COPIES_ASKED] === 0) return false;
     this.status[COPIES_ASKED] = 0;
@@ -252,7 +262,7 @@ export class RegionWords {
   }
 }
 
-/** A thread's view of RaftMemory: the regions, the region of each shard, and the facts about this node. */
+/** A thread's view of RaftMemory: the regions, the region of each shard, and the information about this node. */
 export class RaftWords {
   /** All regions by number, including those that do not exist yet. */
   readonly regions: readonly RegionWords[];
@@ -267,7 +277,7 @@ export class RaftWords {
     this.regionOfShard = this.layout.subarray(1);
   }
 
-  /** The highest number of a region, plus 1. */
+  /** The highest region number plus 1. */
   get count(): number {
     return this.layout[0];
   }
@@ -277,19 +287,23 @@ export class RaftWords {
   }
 
   /**
-   * Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch.
+   * Returns true if this node is the active leader for the shard and may therefore modify it. The result is exact while
+   * the shard's latch is held.
    */
   leads(shard: number): boolean {
     return this.regionOf(shard).mode === MODE.leading;
   }
 
-  /** True if memory lacks committed keys of some shard, or has keys that will be dropped. */
+  /** True if some shard lacks committed keys in memory, or contains keys that will be discarded. */
   get isIncomplete(): boolean {
     const { regions } = this;
     return this.regionOfShard.some((n) => regions[n].mode === MODE.loading || regions[n].mode === MODE.deposed);
   }
 
-  /** True if memory is incomplete, or if a region has loaded its snapshot but may lack much of the log after it. */
+  /**
+   * True if the in-memory data is incomplete, or if a region has loaded its snapshot but may not have applied much of
+   * the log after it.
+   */
   get isBehind(): boolean {
     return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
   }
@@ -310,7 +324,7 @@ export class RaftWords {
     return this.regions.some(({ mode }) => mode >= MODE.paused);
   }
 
-  /** Gives shards to a region. The caller must hold all latches. */
+  /** Assigns shards to a region. The caller must hold all latches. */
   assign(region: number, shards: ShardRange): void {
     this.regionOfShard.fill(region, shards.first, shards.end);
     this.layout[0] = Math.max(this.count, region + 1);

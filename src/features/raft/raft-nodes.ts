@@ -1,6 +1,6 @@
 /**
- * A Raft group as a topology: leaders are masters with the slots of their regions, and the other members follow the
- * leader of region 0.
+ * Presents a Raft group as a Redis Cluster topology: each leader is a master with the slots of its regions, and the
+ * other members are replicas of the leader of region 0.
  */
 import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
 import type { SlotRange, Topology, TopologyNode } from '../../storage/shard/topology.ts';
@@ -21,8 +21,8 @@ function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
 }
 
 /**
- * Returns the topology. This node comes first, with `ownPort` while it is not a member. `isTls` says that the members'
- * ports are TLS ports.
+ * Returns the topology with this node listed first. `ownPort` is used while this node is not a member yet. `isTls` is
+ * true if the members' ports are TLS ports.
  */
 export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
   const members = membersOf(raft);

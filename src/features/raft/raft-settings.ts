@@ -16,9 +16,9 @@ export function splitAddress(address: string): { host: string; port: number } | 
 /** These settings must keep their defaults on a member. */
 export const EXCLUDED_BY_RAFT = ['replicaof', 'cluster-ports', 'cross-shard', 'min-replicas-to-write'] as const;
 /**
- * CONFIG SET refuses these on a member: the log replaces the journal, and the first member has fixed the durability
- * rules. The log cannot follow `dir`, so after CONFIG REWRITE the member would start on an empty directory, without its
- * log and its vote.
+ * CONFIG SET rejects these settings on a member: the Raft log replaces the AOF, and the durability rules were fixed
+ * when the group was created. The Raft log cannot move with `dir`, so after CONFIG REWRITE the member would restart in
+ * an empty directory, without its log and its vote.
  */
 export const FIXED_WITH_RAFT: readonly string[] = [
   ...EXCLUDED_BY_RAFT,
@@ -34,7 +34,10 @@ function checkMember(value: string): string | null {
   return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';
 }
 
-/** Splits the value of `raft-peers`. `port` counts for entries without one. A malformed entry gives null. */
+/**
+ * Splits the value of `raft-peers` into addresses. `port` is the default for entries without a port. A malformed entry
+ * yields null.
+ */
 export function splitPeers(list: string, port: number): ReturnType<typeof splitAddress>[] {
   return list === '' ? [] : list.split(',').map((entry) => splitAddress(entry) ?? splitAddress(`${entry}:${port}`));
 }

@@ -1,5 +1,5 @@
 /**
- * The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the
+ * The Raft logic in a worker: decides where commands run and when their replies are sent. Worker 0 also applies the
  * committed log entries.
  */
 
@@ -16,10 +16,12 @@ import { RaftWords, READ_MODE } from './raft-memory.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import { linesOf } from './users/user-lines.ts';
 
-/** A stop waits only this long for held output, because a majority may never answer. */
+/** A shutdown waits only this long for replies that await a commit, because a majority may never respond. */
 const STOP_TIMEOUT_MS = 500;
 
-/** Creates the part, and lets Raft decide about the worker's commands and replies. */
+/**
+ * Creates the Raft part of a worker, and installs the hooks that route its commands and delay its replies until commit.
+ */
 export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   const { settings, control } = worker;
   const raft = new RaftWords(worker.start.features.raft!);
@@ -54,7 +56,8 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
       'raft-regions': () =>
         settings.number('raft-regions') > shards ? `there cannot be more regions than the ${shards} shards` : null,
     },
-    // A start without the line takes the timeout of the founding, and not the default.
+    // CONFIG REWRITE always writes this setting: without it, a restart would use the timeout with which the group was
+    // created instead of the default.
     alwaysRewritten: ['raft-election-timeout'],
     stopTimeoutMs: STOP_TIMEOUT_MS,
     onWake() {

@@ -1,6 +1,6 @@
 /**
- * Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and
- * 1; and so on.
+ * Maps regions to shards. Region 0 starts with all shards; region 1 takes its upper half; regions 2 and 3 take the
+ * upper halves of 0 and 1; and so on.
  */
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
@@ -11,19 +11,22 @@ export function parentOfRegion(region: number): number {
   return region - 2 ** (31 - Math.clz32(region));
 }
 
-/** Returns the first shard of a region. The bits of its number, from the lowest, choose the lower or the upper half. */
+/**
+ * Returns the first shard of a region. Each bit of the region number, starting with the lowest, selects the lower or
+ * upper half of the remaining range.
+ */
 export function firstShardOf(region: number, shardCount: number): number {
   let share = 0;
   for (let bits = region, half = 0.5; bits > 0; bits >>= 1, half /= 2) share += (bits & 1) * half;
   return Math.floor(share * shardCount);
 }
 
-/** Returns the max number of regions. With more, one of them could have no shard. */
+/** Returns the maximum number of regions. With more regions, some region could be left without a shard. */
 export function maxRegions(shardCount: number): number {
   return 2 ** (31 - Math.clz32(shardCount));
 }
 
-/** Returns the shards of a region. It ends where the next of the `existing` regions begins. */
+/** Returns the shard range of a region, which ends where the next of the `existing` regions begins. */
 export function shardsOfRegion(region: number, existing: readonly number[], shardCount: number): ShardRange {
   const first = firstShardOf(region, shardCount);
   const later = existing.map((other) => firstShardOf(other, shardCount)).filter((shard) => shard > first);
@@ -37,7 +40,7 @@ export function nextChildOf(region: number, shards: ShardRange, shardCount: numb
   return Infinity;
 }
 
-/** Returns the bytes of a log entry of the kind `split`: the number of the new region. */
+/** Returns the payload of a `split` log entry: the number of the new region. */
 export function encodeSplit(child: number): Uint8Array {
   return Uint8Array.of(child & 0xff, child >> 8);
 }

@@ -1,4 +1,7 @@
-/** What the Raft thread asks of the acceptor and of worker 0, and what the acceptor asks of the workers for it. */
+/**
+ * The requests that the Raft thread sends to the acceptor and to worker 0, and that the acceptor sends to the workers
+ * on its behalf.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 
@@ -11,12 +14,12 @@ export interface DataPorts {
 /** A task for the acceptor. RegionData describes the kinds. */
 export type RegionTask =
   | { kind: 'open' | 'lead' | 'pause' | 'resume' | 'depose' }
-  /** Tells the workers the `isGroupFull` of RegionStatus. */
+  /** Publishes RegionStatus.isGroupFull to the workers. */
   | { kind: 'space'; isGroupFull: boolean }
   | { kind: 'load'; path: string | null }
-  /** A log entry has failed: the shards are emptied, and stay in the mode `loading`. */
+  /** A log entry has failed to apply: empties the shards and leaves them in the mode `loading`. */
   | { kind: 'discard' }
-  /** Announces that a `save` will come. */
+  /** Starts the snapshot thread ahead of an expected `save`. */
   | { kind: 'prepare' }
   | { kind: 'save'; path: string; isUrgent: boolean };
 
@@ -26,7 +29,7 @@ export interface RegionRequest {
   shards: ShardRange;
 }
 
-/** An order for worker 0: the concatenated bytes of log entries, and the offset at which each ends. */
+/** A request to worker 0 to apply log entries: their concatenated payloads, and the end offset of each payload. */
 export interface ApplyRequest extends RegionRequest {
   bytes: ArrayBuffer;
   ends: number[];
@@ -36,22 +39,24 @@ export interface RegionOutcome {
   errorText?: string;
   needsRebuild?: boolean;
   /**
-   * The log entry at this position of an ApplyRequest cannot be applied. `offset` and `message` are those of
+   * The log entry at `position` in the ApplyRequest cannot be applied. `offset` and `message` are copied from the
    * BadEntryError.
    */
   failed?: { position: number; offset: number; message: string };
-  /** A snapshot has begun at these heads of the region's shards. A second outcome follows. */
+  /**
+   * A snapshot has started at these journal heads of the region's shards. A second outcome follows when it finishes.
+   */
   heads?: number[];
 }
 
 /**
- * `flush` ends the running batches. `fail` fails all that waits for the shards. `empty` removes their keys, and goes
- * only to worker 0.
+ * A worker's step in a mode change. `flush` finishes the running batches. `fail` fails all replies and blocked clients
+ * that wait for the shards. `empty` removes the shards' keys, and is sent only to worker 0.
  */
 export type RegionStep = 'flush' | 'fail' | 'empty';
 
 export type RegionToWorker =
-  /** Gives worker 0 the port on which ApplyOrders arrive. */
+  /** Gives worker 0 the port on which ApplyRequests arrive. */
   | { kind: 'apply-from'; port: MessagePort }
   /** The worker answers with `region-stepped`. */
   | { kind: 'region-step'; step: RegionStep; shards: ShardRange };

@@ -1,4 +1,7 @@
-/** What the driver of a region needs from its surroundings. A callback may run before the call that got it returns. */
+/**
+ * The interfaces that the driver of a region depends on. A callback may be invoked synchronously, before the method
+ * that received it returns.
+ */
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type {
@@ -15,10 +18,10 @@ import type {
 
 export type Done = (error: Error | null) => void;
 
-/** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
+/** The error message of `RegionData.save` while the process is writing another snapshot, for example for BGSAVE. */
 export const SAVE_LATER = 'another snapshot is in progress';
 
-/** Describes a committed log entry that the data cannot apply. It is plain data. */
+/** Describes a committed log entry that the state machine cannot apply. Contains only serializable data. */
 export interface ApplyFailure {
   readonly index: number;
   /** The offset of the bad record in the bytes of the log entry. */
@@ -33,10 +36,11 @@ export interface StoredSnapshot {
 }
 
 /**
- * The files of a region. All that it shows when it opens is on stable storage. Methods without a callback are durable
- * when they return, or throw. An error with the code ENOSPC or EDQUOT means that nothing changed, and that the call may
- * be repeated. Any other error is final, so a failed fsync has these codes only if the store has undone the write.
- * While `append` runs, the driver calls only `read`, `saveVote`, `newSnapshotPath` and `discard`.
+ * The persistent storage of a region: vote, log and snapshot. Everything visible after opening is on stable storage.
+ * Methods without a callback are durable when they return, or throw. An error with the code ENOSPC or EDQUOT means that
+ * nothing changed and the call may be retried. Any other error is permanent, so a failed fsync carries these codes only
+ * if the store has undone the write. While `append` is in progress, the driver calls only `read`, `saveVote`,
+ * `newSnapshotPath` and `discard`.
  */
 export interface RegionStore {
   readonly vote: Vote;
@@ -48,164 +52,181 @@ export interface RegionStore {
   /** Writes log entries after `lastIndex`, and syncs them. */
   append(entries: readonly LogEntry[], done: Done): void;
   /**
-   * Returns stored log entries from `first` to at most `last`: at least one, and no further one once they have
-   * `maxBytes`.
+   * Returns stored log entries from `first` to at most `last`. Returns at least one log entry, and stops once their
+   * total size reaches `maxBytes`.
    */
   read(first: number, last: number, maxBytes: number): LogEntry[];
-  /** Returns the file that has a stored log entry, and the offset of the log entry's bytes in it. */
+  /** Returns the file that contains a stored log entry, and the offset of the log entry's payload in that file. */
   locate(index: number): { path: string; offset: number };
   dropAfter(index: number): void;
   /**
-   * Drops all log entries; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit
-   * the snapshot.
+   * Discards all log entries; the next log entry will be `index + 1`. The driver repeats this call at startup if the
+   * log does not match the snapshot.
    */
   resetLog(index: number): void;
-  /** May drop log entries up to `index`, but keeps about `keepBytes` of them for slow followers. */
+  /**
+   * Compacts the log: may discard log entries up to `index`, but keeps about `keepBytes` of them for slow followers.
+   */
   compact(index: number, keepBytes: number): void;
-  /** Returns a new name for a file that does not count yet. A start removes such files. */
+  /** Returns a new temporary path for a snapshot that is not adopted yet. Such files are removed at startup. */
   newSnapshotPath(): string;
-  /** Makes a complete, synced file the snapshot, atomically with its head, and removes the one before. */
+  /**
+   * Makes a complete, synced file the current snapshot, atomically with its metadata (`head`), and removes the previous
+   * snapshot.
+   */
   adoptSnapshot(path: string, head: SnapshotHead): void;
   /** Removes a file that was not adopted, if it exists. Does not throw. */
   discard(path: string): void;
   /**
-   * Creates the directory of a split-off region atomically, with this snapshot, this log up to `index`, and no vote.
-   * Files that no longer change are linked, not copied.
+   * Atomically creates the directory of a split-off region, with this snapshot, this log up to `index`, and no vote.
+   * Immutable files are hard-linked instead of copied.
    */
   fork(region: number, index: number): void;
 }
 
 /**
- * The other nodes of a region. Messages may be lost, repeated or late. A node must be able to answer a sender that is
- * not among its members.
+ * The transport to the other nodes of a region. Messages may be lost, duplicated or delayed. A node must be able to
+ * respond to a sender that is not in its current membership.
  */
 export interface Peers {
   send(message: Message): void;
   /**
-   * Sends a snapshot, and opens its file before it returns. The other side checks and syncs it at a `newSnapshotPath`,
-   * then calls `receiveSnapshot`. The transfer always ends. A damaged file gives a DamageError, and does not arrive.
+   * Sends a snapshot (InstallSnapshot). Opens the file before returning. The receiver verifies and syncs the file at a
+   * `newSnapshotPath`, then calls `receiveSnapshot`. `done` is always called eventually. A corrupt file fails with
+   * DamageError and is not delivered.
    */
   sendSnapshot(offer: SnapshotOffer, path: string, done: Done): void;
-  /** Announces new members. A removed node still gets a few messages, so that it learns of its removal. */
+  /**
+   * Notifies the transport of a new membership. A removed node still receives a few messages, so that it learns of its
+   * removal.
+   */
   setMembers(members: Members): void;
 }
 
 /**
- * The state machine: the shards of a region. It begins as a follower.
- * Of `load`, `apply`, `lead`, `pauseWrites`, `depose` and `save` (up to `begun`) only one runs at a time. `load` also
- * waits for the end of `save`.
+ * The replicated state machine: the shards of a region. It starts as a follower. Only one of `load`, `apply`, `lead`,
+ * `pauseWrites`, `depose` and `save` (until `begun`) runs at a time. `load` also waits until `save` has finished.
  */
 export interface RegionData {
   /**
-   * Empties the region's shards and loads a snapshot. It skips keys of other shards: the file may be older than a
+   * Empties the region's shards and loads a snapshot. Skips the keys of other shards, because the file may predate a
    * split.
    */
   load(path: string | null, done: Done): void;
   /**
-   * Applies committed log entries of the kind `data`, each as one unit. It skips the parts for other shards. After a
-   * failure no read has seen a part of that log entry, the region's shards are empty, and they serve nothing until the
+   * Applies committed `data` log entries, each atomically, and skips the parts for other shards. After a failure, no
+   * read has seen any effect of the failed log entry, and the region's shards are empty and serve no commands until the
    * next `load`.
    */
   apply(entries: readonly LogEntry[], done: (failure: ApplyFailure | null) => void): void;
-  /** Lets commands run here from now on, with writes not paused. Memory must have all committed log entries. */
+  /**
+   * Starts executing commands on this node as leader, with writes enabled. All committed log entries must have been
+   * applied.
+   */
   lead(done: () => void): void;
-  /** Returns all that the leader has published since the last cut, or null. It becomes the log entry at `index`. */
+  /**
+   * Returns the records that the leader has published since the last cut, or null if there are none. They become the
+   * log entry at `index`.
+   */
   cut(index: number): Uint8Array | null;
-  /** Tells the leader's data that its cuts up to `index` are committed. */
+  /** Notifies the leader's state machine that the log entries returned by `cut` are committed up to `index`. */
   committed(index: number): void;
   /**
-   * Pauses or resumes the leader's writes. After `done` of a pause nothing is published (no expiry either), so one more
-   * cut takes the rest.
+   * Pauses or resumes the leader's writes. After a pause has called `done`, no record is published, not even for an
+   * expiry, so one more cut collects all remaining records.
    */
   pauseWrites(isPaused: boolean, done: () => void): void;
   /**
-   * Stops leading, ends a pause, and fails all held replies. `needsRebuild` is true if memory has changes that
-   * `committed` has not covered.
+   * Stops acting as leader, cancels any pause, and fails all replies that await a commit. `needsRebuild` is true if
+   * memory contains changes that `committed` has not covered.
    */
   depose(done: (needsRebuild: boolean) => void): void;
   /**
-   * Writes and syncs a snapshot. It calls `begun` as soon as its moment is fixed; up to then the driver neither cuts
-   * nor applies. On a leader the first `cut` after that must end exactly at that moment. It may fail without `begun`:
-   * the driver tries again later. If it `isUrgent`, a snapshot that goes at the pace of a client is ended for that
-   * attempt.
+   * Writes and syncs a snapshot. Calls `begun` as soon as the snapshot point is fixed; until then the driver neither
+   * cuts nor applies log entries. On a leader, the first `cut` after `begun` must end exactly at the snapshot point.
+   * The call may fail without calling `begun`, and the driver then retries later. With `isUrgent`, a running snapshot
+   * that is throttled by a client is aborted to make way for that retry.
    */
   save(path: string, begun: () => void, done: Done, isUrgent: boolean): void;
   /**
-   * Keeps only these shards after a split; the others keep their keys. The region does not lead at that time, and
-   * nothing else runs.
+   * Restricts the region to these shards after a split; the other shards keep their keys. Called only while the state
+   * machine is not leading and no other operation is running.
    */
   narrow(shards: ShardRange): void;
   /**
-   * Returns the newest ticket of the reads that wait for a majority's answer (`index`), or for a log entry (`log`).
-   * Reads take tickets from these two rising counters after they have run.
+   * Returns the newest ticket of the reads that wait for a heartbeat round (`index`) or for a committed log entry
+   * (`log`). Reads take their tickets from these two increasing counters after they have executed.
    */
   readTicket(kind: 'index' | 'log'): number;
   /**
-   * Publishes the status. The driver calls it after each turn, and before it sends what ends a lease. The object is
-   * reused.
+   * Publishes the status to the workers. The driver calls it after each turn, and before sending any message that ends
+   * a lease. The `status` object is reused.
    */
   publish(status: RegionStatus): void;
 }
 
 export type DiskState = 'ok' | 'full' | 'failed';
 
-/** The space that a node holds back for the time when its disk is full. All its regions share it. */
+/** The disk space that a node reserves for when its disk is full. All regions of the node share the reserve. */
 export interface DiskSpace {
-  /** True while the disk is full apart from the reserve. The node still stores log entries and snapshots. */
+  /** True while the disk is full except for the reserve. The node still stores log entries and snapshots. */
   readonly isLow: boolean;
   readonly reservedBytes: number;
-  /** The estimated size of the next snapshots, as of a moment ago. */
+  /** The most recent estimate of the size of the next snapshots. */
   readonly snapshotBytes: number;
   /**
-   * The share of the reserve's part for log entries that `spend` has counted since space became low, or since `renew`.
-   * It can pass 1.
+   * The fraction of the log's share of the reserve that `spend` has counted since space became low, or since `renew`.
+   * May exceed 1.
    */
   readonly spentShare: number;
   spend(bytes: number): void;
   renew(): void;
-  /** Notes that a write of `bytes` has found no space, and frees as much of the reserve if it can. */
+  /** Records that a write of `bytes` failed for lack of space, and frees that much of the reserve if possible. */
   release(bytes: number, done: (hasFreed: boolean) => void): void;
   /**
-   * Asks for the space of a snapshot, and returns true once it is free. The loan lasts while the driver calls this in
-   * each turn.
+   * Requests reserve space for a snapshot, and returns true once the space is available. The space stays available as
+   * long as the driver calls this in each turn.
    */
   lend(): boolean;
 }
 
-/** Times are those of the driver's clock; -Infinity means never. */
+/** The state of a region as published to the workers. Times use the driver's clock; -Infinity means never. */
 export interface RegionStatus {
   role: Role;
   term: number;
   leader: NodeId;
-  /** It stays the same object until the members change. */
+  /** The object identity stays the same until the membership changes. */
   members: Members;
-  /** True if the data leads in this term. */
+  /** True if the state machine executes commands as leader in this term. */
   serves: boolean;
   lastIndex: number;
   stored: number;
   committed: number;
-  /** Memory has the committed log entries up to here; 0 while it loads. */
+  /** The applied index: memory reflects the committed log entries up to this index. 0 while the data is loading. */
   applied: number;
   snapshotIndex: number;
-  /** Reads with tickets up to these may leave, unless a `depose` came after they ran. */
+  /**
+   * The newest confirmed read tickets. Replies of reads with tickets up to these may be sent, unless `depose` was
+   * called after the reads ran.
+   */
   indexReadsConfirmed: number;
   logReadsConfirmed: number;
-  /** No other node leads before this time. */
+  /** The end of the leader lease: no other node can be leader before this time. */
   leaseUntilMs: number;
-  /** Memory has all that was committed anywhere before this time. */
+  /** Memory reflects every log entry that was committed on any node before this time. */
   freshAtMs: number;
-  /** It is `full` also while the node goes on with its reserve. */
+  /** The state is also `full` while the node keeps working from its reserve. */
   disk: DiskState | 'hanging';
-  /** True if this node leads, and no majority has disk space. Commands that add data must be refused. */
+  /** True if this node is leader and no majority has free disk space. Commands that add data must then be rejected. */
   isGroupFull: boolean;
   /**
-   * The log entry because of which the node has discarded its data and waits for a snapshot. It stays the same object
-   * until it changes.
+   * The log entry that failed to apply, so that the node has discarded its data and waits for a snapshot. The object
+   * identity stays the same until the failure changes.
    */
   failure: ApplyFailure | null;
-  /** How often it has discarded its data for such a reason since the start. */
+  /** How many times since startup the node has discarded its data because a log entry failed to apply. */
   repairs: number;
-  /** How far each other member has stored the log. Only a leader knows this. */
+  /** The match index of each other member. Empty unless this node is the leader. */
   followers: readonly { readonly id: NodeId; readonly match: number }[];
 }
 
@@ -224,24 +245,26 @@ export interface RegionPorts {
   readonly data: RegionData;
 }
 
-/** What all regions of a node share. */
+/** The node-level services that all regions of a node share. */
 export interface RegionHost {
   readonly id: NodeId;
   readonly shardCount: number;
   readonly timing: Timing;
   readonly limits: RegionLimits;
   readonly space: DiskSpace;
-  /** Returns a time that never runs backwards, and goes on while the process is stopped. */
+  /** Returns a monotonic time in ms that keeps advancing while the process is suspended. */
   nowMs(): number;
   random(): number;
-  /** Runs `task` after the events that are ready now. */
+  /** Runs `task` after the currently pending events, like setImmediate. */
   defer(task: () => void): void;
   log(text: string): void;
   warn(text: string): void;
-  /** Reports that the node cannot go on. */
+  /** Reports an unrecoverable error of the node. */
   fatal(error: Error): void;
   wantedRegions(): number;
-  /** Returns true if the leader of region 0 should lead all regions. Otherwise the leaders spread over the nodes. */
+  /**
+   * Returns true if the leader of region 0 should lead all regions. Otherwise leadership is spread across the nodes.
+   */
   gathersLeaders(): boolean;
   /** Opens the directory of a region, or creates it durably. */
   open(region: number, shards: ShardRange): RegionPorts;

@@ -1,6 +1,6 @@
 /**
- * The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does
- * all that follows.
+ * The driver of one region: connects the Raft core to storage, peers and the state machine. Events only update the
+ * core; a subsequent *turn* (one pass of the driver, like handling a Ready in etcd) performs all resulting work.
  */
 
 import Denque from 'denque';
@@ -31,19 +31,22 @@ import { firstShardOf, nextChildOf, parentOfRegion } from './region-layout.ts';
 import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
 
 const BATCH_BYTES = 1 << 20;
-/** Memory keeps this many batches of stored log entries for followers and data that lag. */
+/**
+ * Up to this many batches of persisted log entries are cached in memory for lagging followers and a lagging state
+ * machine.
+ */
 const CACHED_BATCHES = 4;
 const TAKE_OVER_ELECTIONS = 10;
 
-/** The other regions of the node. */
+/** All regions of the node. */
 export interface RegionFamily {
   readonly all: readonly Region[];
   add(region: Region): void;
 }
 
 /**
- * Drives one Raft group. Events schedule a turn, which stores, sends and applies what is due. Errors in a turn go to
- * `host.fatal`.
+ * Drives one Raft group. Events schedule a turn, which persists, sends and applies whatever is pending. Errors in a
+ * turn are passed to `host.fatal`.
  */
 export class Region implements DriverContext {
   readonly number: number;
@@ -69,7 +72,10 @@ export class Region implements DriverContext {
   private isTurnDue = false;
   private isStopped = false;
 
-  /** `forkIndex` is the index of the split up to which memory has the region's data already, or 0. */
+  /**
+   * `forkIndex` is the index of the split log entry up to which the region's data is already in memory, or 0 if the
+   * data must be loaded.
+   */
   constructor(host: RegionHost, family: RegionFamily, number: number, shards: ShardRange, forkIndex: number) {
     this.host = host;
     this.family = family;
@@ -95,14 +101,14 @@ export class Region implements DriverContext {
     return this.publisher.status;
   }
 
-  /** True if the region leads, and could begin a change of members or a split at once. */
+  /** True if this node leads the region and could start a membership change or a split immediately. */
   get isReadyForTask(): boolean {
     return this.driver.serves && this.tasks.isIdle && this.isSettled;
   }
 
   /**
-   * False until a new region has committed: most nodes may have its data only in its parent's files, so no snapshot may
-   * replace them.
+   * False until this region and its child regions have each committed a log entry after their split. Until then, a
+   * majority may store a new region's data only in the parent's files, so no snapshot may replace those files.
    */
   get isSettled(): boolean {
     if (this.driver.applied <= this.birthIndex) return false;
@@ -118,7 +124,10 @@ export class Region implements DriverContext {
     return this.nextChild < this.host.wantedRegions();
   }
 
-  /** The index up to which the log is inherited, or Infinity while this node lacks a part of that. */
+  /**
+   * The index up to which the log is inherited from the parent region, or Infinity while this node lacks part of the
+   * inherited log.
+   */
   private get birthIndex(): number {
     const hasOwnSnapshot = this.store.snapshot?.head.shards.first === this.shards.first;
     return this.number === 0 || hasOwnSnapshot ? 0 : this.writer.splitIndex;
@@ -149,7 +158,7 @@ export class Region implements DriverContext {
     this.wake();
   }
 
-  /** Takes over the file at `path`. */
+  /** Handles a received snapshot, and takes ownership of the file at `path`. */
   receiveSnapshot(offer: SnapshotOffer, path: string): void {
     this.snapshots.receive(offer, path);
     this.wake();
@@ -157,7 +166,7 @@ export class Region implements DriverContext {
 
   tick(): void {
     const nowMs = this.host.nowMs();
-    // Inherited log entries name members that never were a majority of this region.
+    // Do not campaign with an incomplete inherited log: its old memberships were never a valid quorum of this region.
     this.core.mayCampaign = this.birthIndex !== Infinity;
     this.core.isLoading = this.driver.needsLoad;
     this.core.tick(nowMs);
@@ -169,14 +178,17 @@ export class Region implements DriverContext {
     this.wake();
   }
 
-  /** Adds a learner, which votes once it has caught up, or changes the address of a member. This node must lead. */
+  /**
+   * Adds a learner, which is promoted to voter once it has caught up, or changes the address of a member. This node
+   * must be the leader.
+   */
   addMember(id: NodeId, address: NodeAddress, done: Done): void {
     this.tasks.add(id, address, done);
   }
 
   /**
-   * Changes what the members carry besides the nodes. `change` gets the committed members, and must keep their nodes.
-   * This node must lead.
+   * Changes the metadata stored with the membership (version, users). `change` receives the committed membership and
+   * must not alter its nodes. This node must be the leader.
    */
   amendMembers(change: (members: Members) => Members, done: Done): void {
     this.tasks.amend(change, done);
@@ -186,7 +198,7 @@ export class Region implements DriverContext {
     this.tasks.remove(id, done);
   }
 
-  /** Hands the leadership to `to`, or with NOBODY to the voter that has most of the log. This node must lead. */
+  /** Transfers leadership to `to`, or with NOBODY to the most up-to-date voter. This node must be the leader. */
   handOver(to: NodeId, done: Done): void {
     this.tasks.handOver(to, done);
   }
@@ -196,7 +208,7 @@ export class Region implements DriverContext {
     else this.tasks.split(done);
   }
 
-  /** Asks the leader to hand over to this node, and calls `done` when this node serves. */
+  /** Asks the leader to transfer leadership to this node, and calls `done` once this node serves commands as leader. */
   takeOver(done: Done): void {
     if (!isVoter(this.core.log.members, this.host.id)) return done(new Error('this node is not a voter'));
     if (this.core.failedIndex > 0) return done(new Error('this node waits for a snapshot that repairs its data'));
@@ -241,7 +253,7 @@ export class Region implements DriverContext {
   splitOff(forkIndex: number): void {
     const { host, nextChild: number } = this;
     const given = { first: firstShardOf(number, host.shardCount), end: this.shards.end };
-    // This comes first: if the disk refuses the directory, this region keeps its shards.
+    // Create the child first, so that this region keeps its shards if the child's directory cannot be created.
     const child = new Region(host, this.family, number, given, forkIndex);
     this.shards = { first: this.shards.first, end: given.first };
     this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);
@@ -261,8 +273,8 @@ export class Region implements DriverContext {
   };
 
   /**
-   * Does all that is due. A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast
-   * disk needs only one answer.
+   * Performs all pending work. A leader sends log entries before it syncs them, so that all disks write in parallel
+   * (dissertation, section 10.2.1). A follower syncs first, so that with a fast disk it sends only one response.
    */
   private turn(nowMs: number): void {
     const { core, driver } = this;
@@ -271,7 +283,7 @@ export class Region implements DriverContext {
     this.tasks.step(nowMs);
     this.snapshots.step(nowMs);
     if (core.leadership) this.transmit(nowMs);
-    // A split needs the store between two writes.
+    // Step the state machine before the log writer, because a split needs the store to be idle between two writes.
     driver.step();
     const { committed } = core.log;
     this.writer.step();
@@ -292,8 +304,8 @@ export class Region implements DriverContext {
   }
 
   /**
-   * Sends the outbox. The workers see the end of a lease, and the disk has the vote, before another node can act on
-   * them.
+   * Sends the core's outbox. First publishes the status and persists the vote, so that the workers see the end of a
+   * lease, and the vote is on disk, before another node can act on either.
    */
   private transmit(nowMs: number): void {
     const { outbox } = this.core;
@@ -337,15 +349,15 @@ export class Region implements DriverContext {
     };
   }
 
-  /** Returns true if memory has all that was committed a moment ago. */
+  /** Returns true if the data is nearly up to date: at most one election timeout plus three heartbeats stale. */
   isFresh(nowMs: number): boolean {
     const { electionMs, heartbeatMs } = this.host.timing;
     return nowMs - this.status.freshAtMs < electionMs + 3 * heartbeatMs;
   }
 
   /**
-   * Advances the pending take-overs. It asks the leader only with fresh data, because clients wait while a new leader
-   * catches up.
+   * Advances the pending `takeOver` requests. Asks the leader for a transfer only while the local data is fresh,
+   * because clients wait while a new leader catches up.
    */
   private pursueTakeOver(nowMs: number): void {
     if (this.status.serves) for (let left = this.takeOvers.length; left > 0; left--) this.takeOvers.shift()!.done(null);

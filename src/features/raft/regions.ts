@@ -1,15 +1,20 @@
-/** All regions of a node. Region 0 sets the members and which nodes lead; the others follow it. */
+/**
+ * All regions of a node. Region 0 determines the membership and the placement of leaders; the other regions follow it.
+ */
 import { memberOf, votersOf } from './core/members.ts';
 import { type Member, NOBODY } from './core/raft-types.ts';
 import { Region, type RegionFamily } from './region.ts';
 import { shardsOfRegion } from './region-layout.ts';
 import type { RegionHost } from './region-ports.ts';
 
-/** A split or a hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
+/**
+ * A split or a leadership transfer pauses writes, so a failed attempt is retried only after this many election
+ * timeouts.
+ */
 const RETRY_ELECTIONS = 4;
 
 /**
- * Opens and ticks the regions of a node. It starts splits, copies the members of region 0 to the others, and
+ * Opens and ticks the regions of a node. Starts splits, copies the membership of region 0 to the other regions, and
  * distributes the leaders.
  */
 export class Regions implements RegionFamily {
@@ -17,11 +22,11 @@ export class Regions implements RegionFamily {
   all: readonly Region[] = [];
   private readonly host: RegionHost;
   private readonly byNumber: (Region | undefined)[] = [];
-  /** The regions that make no new attempt in the given term before the given time. */
+  /** Retry backoff per region: no new attempt is made in `term` before `untilMs`. */
   private readonly delays = new Map<Region, { term: number; untilMs: number }>();
-  /** The time since which each region that does not exist yet has been wanted, by its number. */
+  /** Indexed by region number: the time since which this node has wanted a region that does not exist yet. */
   private readonly wantedSinceMs: number[] = [];
-  /** True after `retire`. A shutdown that fails resets it. */
+  /** True after `retire`. Reset if the shutdown fails. */
   isRetiring = false;
 
   constructor(host: RegionHost) {
@@ -60,7 +65,9 @@ export class Regions implements RegionFamily {
     for (const region of this.all) region.wake();
   }
 
-  /** Hands over the regions that this node leads before a shutdown, as far as others can take them. */
+  /**
+   * Before a shutdown, transfers the leadership of all regions that this node leads, where another voter can take over.
+   */
   retire(done: () => void): void {
     this.isRetiring = true;
     let open = this.all.length;
@@ -88,7 +95,8 @@ export class Regions implements RegionFamily {
   }
 
   /**
-   * Returns true if the leader seems to want fewer regions than this node does. Then this node takes over, and splits.
+   * Returns true if a wanted split has not happened in time, so the leader seems to be configured for fewer regions.
+   * This node then requests leadership and performs the split itself.
    */
   private isSplitOverdue(region: Region, nowMs: number): boolean {
     if (!region.wantsSplit) return false;
@@ -100,14 +108,17 @@ export class Regions implements RegionFamily {
     const { id } = this.host;
     const { leader, members } = this.all[0].status;
     if (leader === NOBODY || !memberOf(members, id)) return false;
-    // A removed node no longer hears of region 0, so it cannot follow it.
+    // Take over from a leader that was removed from region 0: it no longer receives that region's log, so it cannot
+    // copy the membership.
     if (!memberOf(members, region.core.leader)) return true;
     if (this.host.gathersLeaders()) return leader === id;
     const voters = votersOf(members);
     return voters[(voters.indexOf(leader) + region.number) % voters.length] === id;
   }
 
-  /** Makes one step towards the committed members of region 0. Each region promotes its learners itself. */
+  /**
+   * Makes one membership change towards the committed membership of region 0. Each region promotes its own learners.
+   */
   private copyMembers(region: Region): void {
     const { log } = this.all[0].core;
     if (log.membersIndex > log.committed) return;

@@ -1,24 +1,24 @@
 /**
- * With Raft, a node passes commands on to the leader over a link (src/features/raft/proxy). These are the parts that
- * RaftClient knows.
+ * With Raft, a node forwards commands to the leader over a relay link (src/features/raft/proxy). This file declares the
+ * parts of the proxy that RaftClient uses.
  */
 
 /**
- * RaftClient.linkState. `open`: the session stands for a client of another member. `refused`: it runs no command any
- * more.
+ * The values of RaftClient.linkState. `open`: the session acts on behalf of a client of another member. `refused`: the
+ * session no longer executes commands.
  */
 export const LINK_STATE = { none: 0, open: 1, refused: 2 } as const;
 
-/** The state of relaying at the client's own node. */
+/** The relay state on the node to which the client is connected. */
 export interface Relayed {
-  /** True while replies of the leader are missing. No other reply may overtake them. */
+  /** True while replies from the leader are outstanding. No other reply may be sent before them. */
   readonly isBusy: boolean;
   /** True if one of the unanswered commands may block. */
   readonly isBlocked: boolean;
-  /** True if nothing is lost when the client's links close. */
+  /** True if the client's links can be closed without losing replies or state. */
   readonly isNeutral: boolean;
   endWatch(): void;
-  /** Sends an error after the missing replies. */
+  /** Sends a final error after the outstanding replies. */
   failLast(error: string): void;
   /** Runs when output has been sent to the client. */
   onOutputSent(): void;
@@ -27,8 +27,8 @@ export interface Relayed {
 }
 
 /**
- * Returns the last error on a link whose reply has exceeded the output limit. Sending the command again would have the
- * same result.
+ * Returns the final error sent on a relay link when a reply has exceeded the output buffer limit. Resending the command
+ * would have the same result.
  */
 export function outputLimitError(nonce: string): string {
   return `OUTPUTLIMIT ${nonce}`;

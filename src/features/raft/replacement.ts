@@ -1,14 +1,14 @@
 /**
- * Decides which members a new node replaces. A wrong choice costs a member, but no write: each removal goes through the
- * log.
+ * Decides which members a new node replaces. A wrong choice loses a member but no writes, because each removal is
+ * committed through the log.
  */
 import type { Member, NodeAddress, NodeId } from './core/raft-types.ts';
 
 export const endpointOf = ({ host, port }: Pick<NodeAddress, 'host' | 'port'>): string => `${host}:${port}`;
 
 /**
- * Returns true if the member that had `address` could come back at another entry. A name stays with its member, but IP
- * addresses may pass between them.
+ * Returns true if the member that had this address could return under another entry of `raft-peers`. A host name stays
+ * with its member, but an IP address may be reassigned to another member.
  */
 function mayReturnElsewhere({ host }: NodeAddress, peers: readonly string[], taken: readonly string[]): boolean {
   const isName = !/^[\d.]+$|:/.test(host);
@@ -16,10 +16,11 @@ function mayReturnElsewhere({ host }: NodeAddress, peers: readonly string[], tak
 }
 
 /**
- * Returns the former selves of a new node at `address`, or the reason why that cannot be said yet. They are the members
- * that had its address. If none had, and the group is as large as the list `peers`, it is the absent member for which
- * the list has no place. An address outside the list proves nothing about a voter: an orchestrator may have passed it
- * on from a member that is only down for a while. `applicants` has the entries at which other new nodes wait.
+ * Returns the members that a new node at `address` replaces, or a message that explains why this cannot be decided yet.
+ * These are the members that had the same address. If there is none, and the group is already as large as the list
+ * `peers`, it is the absent member that matches no free entry of the list. An address outside the list does not
+ * identify a voter: an orchestrator may have reassigned it from a member that is only temporarily down. `applicants`
+ * contains the list entries at which other new nodes are waiting to join.
  */
 export function formerSelves(
   others: readonly Member[],

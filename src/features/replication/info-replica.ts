@@ -1,11 +1,17 @@
-/** The fields of INFO replication that only a replica has. Sentinel reads them, and wants the role before the rest. */
+/**
+ * The INFO replication fields that only a replica reports. Sentinel parses them, and requires `role` to precede the
+ * other fields.
+ */
 
 import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import type { LinkStats } from '../../storage/backlog/link-state.ts';
 import { LINK } from '../../storage/backlog/replication-memory.ts';
 
-/** Adds the fields from `role` on. The setting replicaof must name a master; `head` is this server's stream offset. */
+/**
+ * Adds `role` and the replica fields. The setting replicaof must name a master. `head` is this server's replication
+ * offset.
+ */
 export function replicaFields(
   { replication, settings, monotonicMs }: InfoSource,
   fields: InfoFields,

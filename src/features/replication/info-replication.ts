@@ -8,12 +8,14 @@ import { historyFields, replicaLine } from './info-stream.ts';
 /** The names of the states, indexed by FAILOVER. */
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];
 
-/** Adds the fields of the section. The role follows the setting replicaof, even before the server has changed it. */
+/**
+ * Adds the fields of the section. `role` reflects the setting replicaof, even before the role change has been applied.
+ */
 export function replication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream, settings } = source;
   const stats = stream.stats();
   const replicas = stream.replicas.all();
-  // The setting decides, because inside EXEC the role has not changed yet.
+  // Use the setting rather than the state, because after REPLICAOF inside EXEC the role has not changed yet.
   if (settings.text('replicaof') !== '') replicaFields(source, fields, stats.head);
   else fields.add('role', 'master');
   fields.add('connected_slaves', replicas.length);

@@ -1,5 +1,6 @@
 /**
- * The fields of INFO replication that describe the stream and its replicas, for each feature that writes that section.
+ * The INFO replication fields that describe the replication stream and the replicas. They are shared by all features
+ * that produce that section.
  */
 
 import type { InfoFields } from '../../engine/stats/info-fields.ts';
@@ -12,7 +13,9 @@ export function replicaLine({ ip, port, state, acked, ackedMs }: ReplicaStats, n
   return `ip=${ip},port=${port},state=${state},offset=${Math.max(acked, 0)},lag=${lag}`;
 }
 
-/** Writes the ids, the offsets and the backlog. `stats` is the result of StreamLog.stats. */
+/**
+ * Adds the replication IDs, the offsets and the backlog fields. The second argument is the result of StreamLog.stats.
+ */
 export function historyFields(
   { replication: stream, settings }: InfoSource,
   { head, first, secondOffset }: ReturnType<InfoSource['replication']['stats']>,

@@ -1,4 +1,4 @@
-/** What a master keeps for the connection of a replica. */
+/** The state that a master stores for a replica's connection. */
 
 import { ClientState } from '../../engine/api/session/client-state.ts';
 import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
@@ -12,24 +12,24 @@ declare module '../../engine/api/session/client-state.ts' {
   }
 }
 
-/** What sends the replication stream to a replica (src/features/replication/master/replica-feed.ts). */
+/** The object that sends the replication stream to a replica (src/features/replication/master/replica-feed.ts). */
 export interface ReplicaFeedLink {
-  /** Sends more, after everything that was written before has left. */
+  /** Sends more data. Called when all earlier output has been written to the socket. */
   continue(): void;
   /**
-   * Handles REPLCONF ACK. `synced` is the offset on the replica's disk, or -1 if it did not tell. `hasStopped` says it
-   * cannot apply what follows.
+   * Handles REPLCONF ACK. `synced` is the offset that the replica has fsynced (FACK), or -1 if it reported none.
+   * `hasStopped` is true if the replica has stopped on an apply error.
    */
   acknowledge(offset: number, synced: number, hasStopped: boolean): void;
   /** Runs when the connection has closed. */
   end(): void;
 }
 
-/** Binds the connection to its worker. Once it has a feed, the idle timeout of clients no longer applies. */
+/** Pins the connection to its worker. Once `feed` is set, the client idle timeout no longer applies. */
 export class ReplicaClient extends ClientState {
-  /** What the replica has told about itself with REPLCONF. */
+  /** The options that the replica has announced with REPLCONF. */
   readonly options = defaultReplicaOptions();
-  /** It is null until the replica has asked for the stream. */
+  /** Null until the replica has sent PSYNC or SYNC. */
   feed: ReplicaFeedLink | null = null;
 
   override get mayTimeOut(): boolean {
@@ -49,12 +49,12 @@ export class ReplicaClient extends ClientState {
   }
 }
 
-/** Returns the state of a connection, which counts as that of a replica from now on. */
+/** Returns the replica state of a connection, and creates it on first use. */
 export function replicaClient(session: Session): ReplicaClient {
   return session.states.replication ?? session.addState('replication', new ReplicaClient());
 }
 
-/** Lets `feed` send all further output of the connection. */
+/** Marks the connection as a replica. From now on, `feed` produces all its output. */
 export function attachFeed(session: Session, feed: ReplicaFeedLink): void {
   replicaClient(session).feed = feed;
   session.readsStream = true;

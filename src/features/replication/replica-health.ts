@@ -1,6 +1,6 @@
 /**
- * The reasons why a replica is not ready. One that has lost its master stays ready while it serves its old data, so
- * that reads survive a failover.
+ * The health checks that make a replica not ready. A replica that has lost its master stays ready as long as it serves
+ * stale data, so that reads continue during a failover.
  */
 import type { HealthCheck } from '../../engine/stats/health.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';

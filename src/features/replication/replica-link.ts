@@ -20,7 +20,8 @@ const WITH_REGIONS = "ERR Can't SYNC with a Raft group that has several regions.
 const FILTERED = 'ERR A filtered snapshot requires REPLCONF RDB-ONLY 1';
 
 /**
- * Runs PSYNC id offset [FAILOVER]: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot.
+ * Runs PSYNC id offset [FAILOVER]: starts a partial resynchronization after byte `offset` - 1 of the replication ID
+ * `id`, or else a full synchronization.
  */
 export function psync(session: Session, args: Args, reply: ReplyWriter): void {
   const offset = longArgument(args, 2, reply);
@@ -33,7 +34,10 @@ export function psync(session: Session, args: Args, reply: ReplyWriter): void {
   synchronize(session, { id: args.text(1), position: offset - 1 }, reply);
 }
 
-/** Promotes this replica, because its master hands the role over and becomes its replica. Returns an error or null. */
+/**
+ * Handles PSYNC FAILOVER: promotes this replica, because its master is failing over to it and becomes its replica.
+ * Returns an error or null.
+ */
 function becomeMaster({ server }: Session, id: string): string | null {
   const { replication, settings, control } = server;
   if (server.placement?.splitsBySlot) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
@@ -49,12 +53,12 @@ export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
   synchronize(session, null, reply);
 }
 
-/** Begins the synchronization of a replica. It writes a reply only for errors: the feed sends the answer. */
+/** Starts synchronizing a replica. Writes a reply only on error; otherwise the replica's feed sends the response. */
 function synchronize(session: Session, request: SyncRequest | null, reply: ReplyWriter): void {
-  // A replica that is served already gets no answer.
+  // Ignore the request if the connection is already a replica.
   if (session.readsStream) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
-  // The changes of several regions have no common order.
+  // Replication is impossible with several Raft regions, because their changes have no total order.
   if (session.server.placement?.hasRegions) return reply.error(WITH_REGIONS);
   const { replication, features } = session.server;
   const options = replicaClient(session).options;
@@ -70,7 +74,7 @@ export function replconf(session: Session, args: Args, reply: ReplyWriter): void
   if (args.count % 2 === 0) return reply.error(ERR.SYNTAX);
   for (let i = 1; i < args.count; i += 2) {
     if (args.equalsIgnoreCase(i, 'ack')) return acknowledge(session, args, i);
-    // GETACK is what a master sends to its replicas.
+    // Ignore GETACK, which only a master sends to its replicas.
     if (args.equalsIgnoreCase(i, 'getack')) return;
     const error = setOption(replicaClient(session).options, args.text(i), args.text(i + 1));
     if (error !== null) return reply.error(error);
@@ -89,7 +93,7 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
     case 'ip-address':
       if (value.length > MAX_ADDRESS_BYTES)
         return `ERR REPLCONF ip-address provided by replica instance is too long: ${value.length} bytes`;
-      // INFO shows the address, and Sentinel parses INFO.
+      // Reject characters that would corrupt INFO, which shows the address and which Sentinel parses.
       if (/[^!-~]|,/.test(value)) return 'ERR REPLCONF ip-address provided by replica instance is not an address';
       options.ip = value;
       return null;
@@ -99,11 +103,11 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
       options.isSkein ||= word === 'skein';
       options.takesDialect ||= word === 'dialect';
       options.takesOrigin ||= word === 'origin';
-      // Redis names no version, but only since 8.0 it offers a second connection for the snapshot.
+      // Redis does not announce its version, but only Redis 8.0 and later offer a separate RDB channel.
       if (word === 'rdb-channel-repl') options.dialect = 'redis-8';
       return null;
     case 'version':
-      // Valkey names it since 8.0. So does Skein, for Valkey masters.
+      // Valkey announces its version since 8.0. Skein also sends this option, for the benefit of Valkey masters.
       options.dialect = dialectOfVersion('valkey', value);
       return null;
     case 'rdb-only':

@@ -1,6 +1,6 @@
 /**
- * The feature replication: masters, replicas and the change feed. It is always on, because REPLICAOF can come at any
- * time.
+ * The replication feature: masters, replicas and the change feed. It is always enabled, because REPLICAOF can be sent
+ * at any time.
  */
 
 import type { Feature } from '../../server/main/feature.ts';

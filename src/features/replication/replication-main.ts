@@ -20,7 +20,7 @@ import { ReplicaRole } from './replica/replica-role.ts';
 import { SyncRun } from './replica/sync-run.ts';
 import type { ReplicationRequest, SyncFromWorker } from './sync-messages.ts';
 
-/** What other features may use. */
+/** The replication objects on the main thread that other features may use. */
 export interface ReplicationMain {
   readonly role: ReplicaRole;
   readonly replicaWatch: ReplicaWatch;
@@ -66,9 +66,11 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
     },
     onLeadChange: (leads) => changeLead(acceptor, fullSyncs, leads),
     onSnapshotDemand: () => fullSyncs.giveWay(),
-    // A worker may still get a snapshot file to close.
+    // Keep all workers during a full sync: a worker may still be sent the descriptor of a snapshot file, which it must
+    // close.
     mayEndWorkers: () => !fullSyncs.isRunning,
-    // A leader must hand over without a long pause, and the replicas get the rest from the next one.
+    // A Raft leader does not wait for its replicas: it must transfer leadership without a long pause, and they get the
+    // remaining changes from the next leader.
     drain: async () => acceptor.dataKeeper !== undefined || shutdownWait.wait(),
     interruptDrain: (how) => shutdownWait.interrupt(how),
     cancelStop: () => shutdownWait.release(),
@@ -77,8 +79,8 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
 }
 
 /**
- * Lets a member of a group have a history only while it leads (rule "only commits leave a group"). It runs under all
- * latches.
+ * Starts or ends the replication history when Raft leadership changes: only the leader has a replication stream
+ * (rule "only commits leave a group"). Runs under all latches.
  */
 function changeLead({ settings, access, stream }: Acceptor, fullSyncs: FullSyncs, leads: boolean): void {
   if (leads) {

@@ -20,7 +20,7 @@ class MasterCodec extends WordsCodec {
   }
 }
 
-/** Redis does not have these. */
+/** The replication settings that exist only in Skein, not in Redis. */
 export const OWN_REPLICATION_SETTINGS = [
   text('masterauth-file', '', 'File whose only line is the value of masterauth. It is read at the start.', {
     fileOf: 'masterauth',

@@ -1,6 +1,6 @@
 /**
- * Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the
- * master.
+ * Replication on a worker: the feeds of the replicas connected to it, its change feed readers, and, on worker 0, the
+ * link to the master.
  */
 
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
@@ -61,7 +61,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
   };
 }
 
-/** Copies settings to where the core's hot code reads them. */
+/** Caches settings in the fields that the core reads on its hot paths. */
 function copySettings({ settings, replication: stream, evictor }: WorkerThread): void {
   stream.backlogBytes = settings.number('repl-backlog-size');
   stream.lagLimitBytes = settings.number('repl-lag-limit');

@@ -12,8 +12,8 @@ const MAX_PORT = 65535;
 const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'handshake'];
 
 /**
- * Runs REPLICAOF. It stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role
- * changes soon after.
+ * Runs REPLICAOF. The setting is stored immediately, because CONFIG REWRITE may follow in the same transaction. The
+ * role change itself is applied shortly afterwards.
  */
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;

@@ -9,14 +9,17 @@ import type { RdbLoaded } from '../../storage/files/rdb/rdb-load.ts';
 import type { JournalStart } from '../../storage/journal/journal-memory.ts';
 import type { PeerDialectName } from '../../storage/keyspace/rdb/dialects.ts';
 
-/** The path of a complete file, or a pipe that brings the bytes as they arrive. */
+/**
+ * Where the master's snapshot is read from: the path of a complete file, or a pipe that delivers the bytes as they
+ * arrive.
+ */
 export type SyncSource = string | PipeMemory;
 
 export interface FullSyncRequest {
   /** The master's address, in the form of the setting replicaof. */
   master: string;
   source: SyncSource;
-  /** The snapshot has the state at this offset of this history. */
+  /** The replication ID and the offset to which the snapshot corresponds. */
   id: string;
   offset: number;
   dialect: PeerDialectName;
@@ -27,8 +30,9 @@ export interface FullSyncRequest {
 export interface SyncFailure {
   errorText: string;
   /**
-   * `cut` means that the transfer was broken off, and `large` that only a file can bring this snapshot. `unsupported`
-   * means that the snapshot is sound, but has data that this server does not know or has no capacity for.
+   * `cut`: the transfer was interrupted. `large`: an entry is too large for a diskless load, so the snapshot must be
+   * received as a file. `unsupported`: the snapshot is valid, but contains data that this server does not support or
+   * has no capacity for.
    */
   cause: 'cut' | 'large' | 'unsupported' | 'other';
 }
@@ -42,7 +46,7 @@ export interface SyncLoadRequest {
 
 export type SyncLoaded = { loaded: RdbLoaded; libraries: string[] } | SyncFailure;
 
-/** What belongs to the keys in the hidden databases. */
+/** The state that is activated together with the keys in the hidden databases. */
 export interface DataSwap {
   position: StreamPosition;
   /** The code of each function library, in latin1. */
@@ -57,7 +61,9 @@ export type SyncToWorker =
   /** Tells worker 0 to replace the visible databases with the hidden ones. The answer is `data-swapped`. */
   | ({ kind: 'swap-data' } & DataSwap)
   | { kind: 'sync-ended'; failure: SyncFailure | null }
-  /** The role may have changed: worker 0 follows the setting replicaof. */
+  /**
+   * The role may have changed. Worker 0 connects to or disconnects from the master according to the setting replicaof.
+   */
   | { kind: 'follow'; hasNewMaster: boolean }
   /** The next step in the full synchronization of the replica whose connection has the id `client`. */
   | { kind: 'sync-step'; client: number; step: SyncStep };
@@ -68,15 +74,18 @@ export type SyncFromWorker =
   | { kind: 'sync-loaded'; outcome: SyncLoaded }
   | { kind: 'data-swapped' }
   | { kind: 'full-sync'; replica: WaitingReplica }
-  /** A replica is online, or has gone. */
+  /** A replica has come online, disconnected, or changed its apply error state. */
   | { kind: 'replicas-changed' }
-  /** Reports in a failover that the new master has accepted this server as its replica, or `errorText` says why not. */
+  /**
+   * During FAILOVER: the new master has accepted this server as its replica if `errorText` is empty. Otherwise
+   * `errorText` is the reason for the failure.
+   */
   | { kind: 'handed-over'; errorText: string };
 
 export type ReplicationRequest =
   /** Stands for FAILOVER, or for FAILOVER ABORT if `order` is null. */
   | { kind: 'failover'; order: FailoverRequest | null }
-  /** The settings replicaof or replica-read-only have changed. */
+  /** The setting replicaof, or a related setting such as replica-read-only, has changed. */
   | { kind: 'replicate' };
 
 /** A replica that needs a snapshot. */
@@ -85,10 +94,13 @@ export interface WaitingReplica extends ReplicaRef {
   readonly options: ReplicaOptions;
 }
 
-/** A step of a full synchronization. `cut` comes first, then `file` or `pipe`. `failed` can come at any time. */
+/**
+ * A step of a full synchronization. `cut` (the snapshot point) comes first, then `file` or `pipe`. `failed` can come at
+ * any time.
+ */
 export type SyncStep =
   | { kind: 'cut'; id: string; offset: number; historyName: string; dialect: PeerDialectName }
-  /** The worker closes the file. */
+  /** The receiving worker takes ownership of `fd`, and must close it. */
   | { kind: 'file'; fd: number; bytes: number }
   | { kind: 'pipe'; pipe: PipeMemory; reader: number }
   | { kind: 'failed'; errorText: string };

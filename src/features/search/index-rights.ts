@@ -1,4 +1,7 @@
-/** Who may use an index. Its commands name no keys, so the core cannot check that. */
+/**
+ * ACL checks for indexes. Search commands have no key arguments, so the core's key permission check does not cover
+ * them.
+ */
 import { KEY_USE } from '../../engine/acl/selector.ts';
 import { mayUsePrefixes } from '../../engine/api/session/permission.ts';
 import type { Session } from '../../engine/api/session/session.ts';
@@ -6,12 +9,12 @@ import type { Args } from '../../resp/args.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { SearchError } from './search-error.ts';
 
-/** Indexes have the keys of this database, whichever the client has selected. */
+/** Indexes cover the keys of this database, regardless of which database the client has selected. */
 const INDEXED_DB = 0;
 
 /**
- * Throws SearchError unless the client may read, or write, all keys that the index can have. `args` is the running
- * command.
+ * Throws SearchError (NOPERM) unless the user may read or write, according to `use`, every key that matches the index's
+ * prefixes. `args` is the running command.
  */
 export function checkRights(
   { user, server }: Session,

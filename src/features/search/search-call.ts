@@ -1,7 +1,8 @@
 /**
- * How a command that reads an index runs. It is a generator that writes a private reply, in steps (CommandSpec.steps).
- * The handler then copies that reply under all latches, so it leaves when that of DBSIZE would: after the journals, and
- * with Raft after the proof of a read.
+ * Runs the commands that read an index. Such a command is a generator that runs in steps (CommandSpec.steps) and writes
+ * to a private reply buffer. The handler then copies that reply while holding all latches, so the reply is released
+ * under the same conditions as a DBSIZE reply: once the journals are as durable as required and, with Raft, once the
+ * read has been confirmed.
  */
 
 import type { Budget } from '../../engine/api/budget.ts';
@@ -20,32 +21,29 @@ import { textsOf, Words } from './words.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 
-/** A query begins again at most this often because its index was replaced. */
+/** The maximum number of attempts of a query whose index data is replaced while it runs. */
 const MAX_ATTEMPTS = 8;
 const REPLACED = 'TRYAGAIN The data of the index was replaced during the query';
 
-/** Thrown by a step that finds another index than the steps before it. */
+/** Thrown when a step finds that the index was replaced since an earlier step. The query then restarts. */
 export class IndexReplaced extends Error {}
 
-/** The state of one such command, which lasts over all its steps. */
+/** The state of one index-reading command, kept across all its steps. */
 export class SearchCall {
   readonly ctx: CommandContext;
   readonly budget: Budget;
-  /** The arguments behind the name of the index. */
+  /** The arguments after the index name. */
   readonly words: Words;
   readonly index: IndexDefinition;
-  /** See CatalogEntry. */
+  /** The id of the index definition (CatalogEntry.id). */
   readonly id: number;
   readonly reply = new ReplyWriter(1024);
-  /** The serial number of the part that the call has seen in each shard. */
+  /** Per shard, the serial number of the index partition that this call has used. */
   readonly serials: number[] = [];
-  /** KeyIndex.resets of each shard, from the moment when the call first used it. */
+  /** Per shard, the value of KeyIndex.resets when this call first used the shard. */
   readonly resets: number[] = [];
   readonly uptimeMs: () => number;
-  /**
-   * The time that counts for TIMEOUT: that of the call's own work, without waits for latches and for the build of the
-   * index.
-   */
+  /** The time that counts towards TIMEOUT: the call's own work, excluding waits for latches and for the index build. */
   spentMs = 0;
 
   constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
@@ -62,8 +60,8 @@ export class SearchCall {
   }
 
   /**
-   * Runs work within one step whose time counts. Throws SearchError, also in the midst of it, after the timeout, which
-   * is 0 for none.
+   * Runs `work` synchronously and adds its duration to `spentMs`. Throws SearchError, before or during the work, once
+   * `timeoutMs` is exceeded. A `timeoutMs` of 0 means no limit.
    */
   timed<Result>(timeoutMs: number, work: () => Result): Result {
     const beganMs = this.uptimeMs();
@@ -80,7 +78,7 @@ export class SearchCall {
     }
   }
 
-  /** Releases the latch, and runs steps that need none. Their time counts as that of `timed` does. */
+  /** Releases the latch and runs steps that need no latch. Each step counts towards the timeout, as in `timed`. */
   *timedSteps<Result>(timeoutMs: number, steps: Steps<Result>): Steps<Result> {
     for (;;) {
       yield NO_LATCH;
@@ -90,8 +88,8 @@ export class SearchCall {
   }
 
   /**
-   * False if a flush, a swap or a load has replaced keys that the call has read. With Raft they may never have been
-   * committed.
+   * False if a flush, a database swap or a load has replaced keys that this call has read. With Raft, those keys may
+   * never have been committed.
    */
   get isCurrent(): boolean {
     return this.resets.every((resets, shard) => this.ctx.spaces[shard].index!.resets === resets);
@@ -100,7 +98,10 @@ export class SearchCall {
 
 export type QueryCommand = (call: SearchCall) => Steps;
 
-/** Throws SearchError unless this node can answer for all keys. */
+/**
+ * Throws SearchError unless this node serves all keys: not in cluster mode, and with Raft only if it serves every
+ * region.
+ */
 export function checkAllShards(ctx: CommandContext): void {
   if (ctx.splitsBySlot) throw new SearchError('ERR search is not supported in cluster mode');
   if (!ctx.spaces.every(({ shard }) => ctx.mayUse(shard)))
@@ -108,8 +109,8 @@ export function checkAllShards(ctx: CommandContext): void {
 }
 
 /**
- * Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does
- * not exist.
+ * Returns the CommandSpec fields that run `query`. `unknown` builds the error message for an index name that does not
+ * exist.
  */
 export function queryHandlers(
   query: QueryCommand,
@@ -119,7 +120,7 @@ export function queryHandlers(
     steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, query, unknown),
     run: replyingErrors((ctx, args, reply) => {
       checkAllShards(ctx);
-      // A script has its own version of RESP, which only this writer knows.
+      // Take the RESP version from `reply`, because a script's version can differ from the session's.
       const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, query, unknown));
       if (typeof call === 'string') reply.error(call);
       else if (call instanceof CommandError) call.writeTo(reply);
@@ -131,7 +132,7 @@ export function queryHandlers(
   };
 }
 
-/** Returns the call with its reply, or an error. */
+/** Runs the query, restarting it if its index is replaced. Returns the call, which contains the reply, or an error. */
 function* querySteps(
   ctx: CommandContext,
   args: Args,
@@ -139,7 +140,7 @@ function* querySteps(
   query: QueryCommand,
   unknown: (name: string) => string,
 ): Steps<SearchCall | CommandError | string> {
-  // The context serves other clients between the steps.
+  // Capture these now, because `ctx` is reused for other clients between steps.
   const { db, budget } = ctx;
   const session = ctx.session!;
   const { server } = session;

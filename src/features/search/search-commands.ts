@@ -1,4 +1,4 @@
-/** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
+/** The search command table. As in Redis, `since` is a RediSearch version. */
 import { helpCommand } from '../../commands/server/help-command.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
@@ -96,7 +96,8 @@ function query(
 }
 
 /**
- * Scripts cannot use cursors, because a script that is undone and starts again would lose the rows that it had read.
+ * Returns the spec of an FT.CURSOR subcommand. These are `noscript`, because a script that is rolled back and restarted
+ * would lose the rows that it had already read.
  */
 function cursorCommand(
   name: string,
@@ -164,7 +165,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   {
     ...query('ft.hybrid', -7, ftHybrid, 'Searches by words and by a vector, and merges the hits.', HYBRID_ARGUMENTS),
     since: '8.4.0',
-    // The reply says how long the command took.
+    // The reply contains the command's execution time.
     tips: NONDETERMINISTIC,
   },
   container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [

@@ -3,7 +3,7 @@ import { CommandError } from '../../engine/api/command-error.ts';
 /** An error of a search command. Its message is the error reply. */
 export class SearchError extends CommandError {}
 
-/** Returns the beginning of a client's text, for an error message. */
+/** Truncates client-supplied text to 100 characters for use in an error message. */
 export function shown(text: string): string {
   return text.length > 100 ? `${text.slice(0, 100)}...` : text;
 }

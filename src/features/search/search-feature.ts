@@ -1,4 +1,4 @@
-/** The feature search: indexes of hashes and JSON documents, with the commands of RediSearch. */
+/** The search feature, which provides indexes over hashes and JSON documents and the RediSearch commands. */
 import type { Feature } from '../../server/main/feature.ts';
 import { isFilling } from './index/shard-indexes.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';

@@ -1,8 +1,8 @@
-/** The settings of search. They have the names that Redis 8 gives them. */
+/** The search settings, named as in Redis 8. */
 import type { NamesOf } from '../../config/setting.ts';
 import { choice, INT_MAX, integer, LONG_MAX, text } from '../../config/setting.ts';
 
-/** The max of offset plus limit, of the k of KNN, and of the window of FT.HYBRID. */
+/** The upper limit for offset plus count in LIMIT, for K in KNN, and for WINDOW in FT.HYBRID. */
 export const MAX_RESULTS = 1_000_000;
 /** The value of search-max-aggregate-results that means no limit. */
 export const UNLIMITED_ROWS = 2 ** 31;

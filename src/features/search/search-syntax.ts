@@ -1,4 +1,7 @@
-/** The arguments of the search commands, for COMMAND DOCS, the help of clients, and the methods of `server.db`. */
+/**
+ * The argument descriptions of the search commands, used for COMMAND DOCS, client-side help and the methods of
+ * `server.db`.
+ */
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -113,7 +116,7 @@ export const AGGREGATE_ARGUMENTS = [
 ];
 
 const yielding = (name: string): CommandDocArgument => option('YIELD_SCORE_AS', text(name));
-/** Its count is that of all words behind it. */
+/** Describes a keyword that is followed by a count of all the arguments in its clause, and then by those arguments. */
 const method = (word: string, ...parts: CommandDocArgument[]): CommandDocArgument =>
   after(word, block(word.toLowerCase(), integer('words'), ...parts));
 const WINDOW = option('WINDOW', integer('window'));

@@ -1,4 +1,7 @@
-/** A worker's part: keeps the indexes of its shards up to date, and drops unused temporary ones. */
+/**
+ * Background maintenance of search on each worker: keeps the indexes of the worker's shards up to date, and drops idle
+ * TEMPORARY indexes.
+ */
 
 import { Args } from '../../resp/args.ts';
 import { tryInternalCommand } from '../../server/worker/internal-commands.ts';
@@ -13,9 +16,9 @@ import { shown } from './search-error.ts';
 
 const CHECK_MS = 100;
 const REPORT_MS = 60_000;
-/** The work returns to the event loop after this time. */
+/** The length of a time slice, after which indexing yields to the event loop. */
 const SLICE_MS = 1;
-/** In these states this node cannot record a change. */
+/** The server states in which this node cannot journal a change. */
 const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.diskBroken;
 
 /** Returns the periodic tasks of search, and connects the indexes to the worker's evictor and server context. */
@@ -47,13 +50,14 @@ class Upkeep {
   private readonly worker: WorkerThread;
   private isScheduled = false;
   private nextReportMs = 0;
-  /** The indexes that cannot be used, as far as the log has named them. */
+  /** The names of the unusable indexes that have already been logged. */
   private unusable: ReadonlySet<string> = new Set();
   /** The shard with which the next slice begins. */
   private first = 0;
   /**
-   * The uptime since which this node decides about definitions, or null while it does not. Queries before that went to
-   * another node.
+   * The uptime at which this node became responsible for dropping temporary indexes (as a master that leads all
+   * shards), or null if it is not responsible. Earlier queries went to another node, so idle time counts only from
+   * then.
    */
   private decidesSinceMs: number | null = null;
 
@@ -61,7 +65,10 @@ class Upkeep {
     this.worker = worker;
   }
 
-  /** False if there is nothing to index or to free. What a dropped index has left is there without a definition. */
+  /**
+   * False if there is nothing to index or to free. A dropped index can leave memory to free even when no definition
+   * remains.
+   */
   private get isUsed(): boolean {
     const { access, scripting } = this.worker;
     return scripting.store.definitionBytes !== 0 || access.spaces.some((ks) => ks.index!.root !== 0);
@@ -78,7 +85,10 @@ class Upkeep {
     });
   }
 
-  /** Returns true if there is more to do at once. */
+  /**
+   * Runs one maintenance step in each shard that this worker owns, for up to SLICE_MS. Returns true if more work can be
+   * done immediately.
+   */
   private slice(): boolean {
     const { access, executor, host, start } = this.worker;
     const { uptimeMs } = host.clock;
@@ -103,7 +113,10 @@ class Upkeep {
     return hasMore;
   }
 
-  /** Does one step in a shard, and releases its latch. Returns true if there is more to do at once. */
+  /**
+   * Runs one maintenance step in a shard whose latch the caller has acquired, and releases the latch. Returns true if
+   * more work can be done immediately.
+   */
   private step(shard: number): boolean {
     const { access, executor, host } = this.worker;
     const { ctx } = executor;
@@ -115,7 +128,10 @@ class Upkeep {
     return hasMore;
   }
 
-  /** Does one step in the shard where most keys wait to be indexed, on any worker. Returns false if it cannot now. */
+  /**
+   * Runs one maintenance step in the shard with the most keys waiting to be indexed, whichever worker owns it. Returns
+   * false if that shard is loading or its latch is busy.
+   */
   indexSome(): boolean {
     const { access, executor } = this.worker;
     const { shard } = access.spaces.reduce((most, ks) => (ks.index!.pending > most.index!.pending ? ks : most));
@@ -143,7 +159,7 @@ class Upkeep {
     this.unusable = new Set(errors.keys());
   }
 
-  /** Logs at most one warning in REPORT_MS. */
+  /** Logs a warning, at most once per REPORT_MS. */
   private warn(text: string): void {
     const { control, host } = this.worker;
     if (host.clock.uptimeMs() < this.nextReportMs) return;
@@ -174,7 +190,8 @@ class Upkeep {
   }
 
   /**
-   * Runs FT.DROPINDEX, if the latches are free and the state still has these bits. Otherwise a later call tries again.
+   * Runs FT.DROPINDEX if the latches are free and the server state still equals `bits`. Otherwise a later `dropUnused`
+   * retries.
    */
   private drop(name: string, bits: number): void {
     const { dispatcher, durability } = this.worker;

@@ -1,27 +1,33 @@
-/** Reads the arguments of a command one after the other. All texts are latin1, one character per byte. */
+/** Sequential parsing of command arguments. All strings are latin1, with one character per byte. */
 
 import type { Budget } from '../../engine/api/budget.ts';
 import type { Args } from '../../resp/args.ts';
 import { SearchError, shown } from './search-error.ts';
 
-/** All arguments of a command become strings, so their size is limited. */
+/** The size of a search command is limited because all its arguments are converted to JavaScript strings. */
 const MAX_COMMAND_BYTES = 16 * 2 ** 20;
 const MAX_WORDS = 200_000;
 const HEAP_BYTES_PER_WORD = 64;
 const MAX_KEYWORD_BYTES = 32;
 
-/** Returns all arguments, with the name of the command. Throws a CommandError if they are too long. */
+/**
+ * Returns all arguments as strings, including the command name, and charges them to `budget`. Throws a CommandError if
+ * they exceed the limits.
+ */
 export function textsOf(args: Args, budget: Budget): string[] {
   if (args.count > MAX_WORDS || args.ends[args.count - 1] - args.starts[0] > MAX_COMMAND_BYTES)
     throw new SearchError(
       `ERR a search command can have at most ${MAX_WORDS} arguments and ${MAX_COMMAND_BYTES} bytes`,
     );
-  // A parser may copy each text once more.
+  // Charge twice the size, because a parser may make one more copy of each argument.
   budget.hold(2 * (args.ends[args.count - 1] - args.starts[0]) + args.count * HEAP_BYTES_PER_WORD);
   return Array.from({ length: args.count }, (_, i) => args.text(i));
 }
 
-/** Each method throws SearchError if its argument is missing or wrong. `what` names the option in that error. */
+/**
+ * A cursor over a command's arguments. The consuming methods throw SearchError if the argument is missing or invalid;
+ * `what` names the option in that error.
+ */
 export class Words {
   private readonly texts: readonly string[];
   private at: number;
@@ -40,7 +46,10 @@ export class Words {
     return this.at;
   }
 
-  /** The next argument in capitals, without taking it. It is empty at the end, and if it is too long for a keyword. */
+  /**
+   * The next argument in upper case, without consuming it. Empty if no argument is left or the argument is too long to
+   * be a keyword.
+   */
   get keyword(): string {
     const text = this.texts[this.at] ?? '';
     return text.length > MAX_KEYWORD_BYTES ? '' : text.toUpperCase();
@@ -51,14 +60,16 @@ export class Words {
     return this.texts[this.at++];
   }
 
-  /** Takes the next argument if it is this keyword, which is given in capitals. */
+  /**
+   * Consumes the next argument and returns true if it equals `keyword`, ignoring case. `keyword` must be upper case.
+   */
   takes(keyword: string): boolean {
     if (this.keyword !== keyword) return false;
     this.at++;
     return true;
   }
 
-  /** Takes one of these keywords. */
+  /** Consumes and returns one of the upper-case keywords in `choices`. */
   choice<Choice extends string>(what: string, choices: readonly Choice[]): Choice {
     const choice = choices.find((one) => this.takes(one));
     if (choice !== undefined) return choice;
@@ -77,14 +88,14 @@ export class Words {
     return Number(text);
   }
 
-  /** Takes a whole number that is not negative. */
+  /** Consumes a non-negative integer. */
   count(what: string): number {
     const value = this.integer(what);
     if (value < 0) throw new SearchError(`Bad arguments for ${what}: Value is outside acceptable bounds`);
     return value;
   }
 
-  /** Takes a count, and as many arguments. */
+  /** Consumes a count followed by that many arguments, and returns those arguments. */
   list(what: string): string[] {
     const count = this.count(what);
     if (count > this.texts.length - this.at)
@@ -93,7 +104,7 @@ export class Words {
     return this.texts.slice(this.at - count, this.at);
   }
 
-  /** Returns the error for the next argument, which no option has taken. */
+  /** Returns the "Unknown argument" error for the next argument. */
   unknown(): SearchError {
     return new SearchError(`Unknown argument \`${shown(this.texts[this.at])}\``);
   }
@@ -103,10 +114,7 @@ function notConverted(what: string): SearchError {
   return new SearchError(`Bad arguments for ${what}: Could not convert argument to expected type`);
 }
 
-/**
- * Returns the number that a text stands for, in decimal notation or as `inf` with an optional sign. Returns NaN for any
- * other text.
- */
+/** Parses a decimal number, or `inf` or `infinity` with an optional sign. Returns NaN for any other string. */
 export function numberOf(text: string): number {
   if (text.length > 400) return Number.NaN;
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);

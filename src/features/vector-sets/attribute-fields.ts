@@ -1,13 +1,13 @@
 /**
- * Reads the fields that a filter needs from the attributes of an element. All texts have one character per byte. As in
- * Redis, attributes need not be valid JSON: the fields before a mistake count, and so does the first of two with the
- * same name.
+ * Extracts the fields that a FILTER expression needs from the JSON attributes of an element. All strings are latin1,
+ * with one character per byte. As in Redis, the attributes need not be valid JSON: the fields before a syntax error are
+ * used, and the first of two fields with the same name wins.
  */
 import { VectorSetError } from './set-access.ts';
 
 const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one element';
 
-/** Booleans are the numbers 1 and 0. */
+/** A value in a FILTER expression. Booleans are represented as the numbers 1 and 0. */
 export type Value = number | string | null | readonly Value[];
 
 const QUOTE = 0x22;
@@ -19,12 +19,12 @@ const WORDS: readonly (readonly [string, Value])[] = [
   ['null', null],
 ];
 const NUMBER = /[-+.\deE]+/y;
-/** A longer array counts as invalid, which bounds the memory. */
+/** A longer array is treated as invalid, which bounds the memory use. */
 const MAX_ARRAY_ITEMS = 1 << 20;
-/** Replacing an escape takes up to a microsecond, and the work for one element cannot be interrupted. */
+/** Replacing an escape sequence takes up to a microsecond, and the work for one element cannot be interrupted. */
 const MAX_BACKSLASHES = 1 << 17;
 
-/** Returns the index of the quote that ends the string whose first quote is at `start`, or -1. */
+/** Returns the index of the quote that closes the string whose opening quote is at `start`, or -1. */
 export function closingQuote(text: string, start: number): number {
   const quote = text.charCodeAt(start);
   for (let at = start + 1; at < text.length; at++) {
@@ -35,7 +35,7 @@ export function closingQuote(text: string, start: number): number {
   return -1;
 }
 
-/** Replaces the escapes of JSON. Those with `u` become UTF-8. */
+/** Replaces JSON escape sequences. `\uXXXX` sequences become UTF-8 bytes. */
 export function unescaped(text: string): string {
   if (!text.includes('\\')) return text;
   return text.replace(/(?:\\u[\da-fA-F]{4}){1,2}(?!\\u[dD][c-fC-F])|\\(.)/gs, (escapes, letter?: string) => {
@@ -45,8 +45,9 @@ export function unescaped(text: string): string {
 }
 
 /**
- * Returns the values of the top-level fields in the order of their numbers in `names`, or null if one is missing or has
- * an object in it. Throws a VectorSetError if these values and the names before them have too many escapes.
+ * Returns the values of the top-level fields in `names`, each at the index that `names` maps it to. Returns null if a
+ * field is missing, is malformed or contains an object. Throws a VectorSetError if these values and the field names
+ * before them contain too many escape sequences.
  */
 export function readFields(text: string, names: ReadonlyMap<string, number>): Value[] | null {
   const values: Value[] = [];
@@ -68,7 +69,7 @@ export function readFields(text: string, names: ReadonlyMap<string, number>): Va
   return values;
 }
 
-/** Its methods return undefined or false at a mistake. */
+/** A minimal JSON reader. Its methods return undefined or false on a syntax error. */
 class Reader {
   private readonly text: string;
   private at = 0;
@@ -108,7 +109,10 @@ class Reader {
     return Number.isNaN(number) ? undefined : number;
   }
 
-  /** No operator looks into an array inside an array, so that is kept as an empty one. */
+  /**
+   * Reads an array after its opening bracket. No operator inspects a nested array, so a nested array is returned as an
+   * empty array.
+   */
   restOfArray(): Value[] | undefined {
     const items: Value[] = [];
     if (this.takes(']')) return items;

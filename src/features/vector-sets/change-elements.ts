@@ -1,5 +1,6 @@
 /**
- * VADD, VREM and VSETATTR. Their results depend on nothing but the set and the arguments, so each is its own record.
+ * VADD, VREM and VSETATTR. Their results depend only on the set and the arguments, so each command is journaled and
+ * propagated verbatim.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -25,11 +26,11 @@ import { encode, LINKS, project, type Quantization, type Shape, USUAL_EFFORT } f
 import { MAX_TEXT_BYTES, ROOT, TYPE_VECTOR_SET, vectorSetsOf } from './vector-sets.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['vadd', 'vrem', 'vsetattr']);
-/** The memory for an entry and for the growth of the keyspace's table. */
+/** Extra memory to reserve for the key's entry and for growth of the keyspace's hash table. */
 const SLACK_BYTES = 1 << 20;
 
 interface Addition {
-  /** The shape that the arguments ask for. */
+  /** The dimensions, quantization and M that the arguments request. */
   readonly shape: Shape;
   readonly vector: Float64Array;
   readonly name: Buffer;
@@ -60,7 +61,8 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
     else if (takes('m')) links = integerIn(args, ++arg, LINKS.min, LINKS.max, 'ERR invalid M');
     else if (takes('setattr')) attributes = textArgument(args, ++arg);
     else if (takes('ef')) effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
-    // CAS asks Redis to look for the element's neighbours in the background, which always happens here.
+    // CAS asks Redis to search for the element's neighbors in the background. Skein always does that, so CAS is
+    // ignored.
     else if (!args.equalsIgnoreCase(arg, 'cas')) throw new VectorSetError('ERR invalid option after element');
   }
   const inputDimensions = reduced === 0 ? 0 : vector.length;
@@ -102,7 +104,7 @@ export function vadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const old = sets.find(root, name);
   if (old !== 0) sets.setVector(root, old, stored);
   const element = old || sets.add(root, name, stored);
-  // As in Redis, an empty text removes the attributes of an old element, and is kept for a new one.
+  // As in Redis, an empty string removes the attributes of an existing element, but is stored for a new element.
   if (attributes !== null) sets.setAttributes(root, element, old !== 0 && attributes.length === 0 ? null : attributes);
   if (set !== null) ks.setStructure(ctx.db, set.entry, root, 0);
   else

@@ -1,6 +1,6 @@
 /**
- * The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs
- * recursion.
+ * The expressions of VSIM … FILTER. They are compiled to postfix order (shunting-yard algorithm), so nested parentheses
+ * need no recursion.
  */
 
 import type { Budget } from '../../engine/api/budget.ts';
@@ -10,8 +10,8 @@ import { VectorSetError } from './set-access.ts';
 
 export const MAX_FILTER_BYTES = 256 * 1024;
 /**
- * The work of a filter is estimated in nanoseconds, and with this many for each unit of a budget it can take a tenth of
- * a second.
+ * The work of a filter is estimated in nanoseconds, and this many nanoseconds are charged as one budget unit. With this
+ * factor a filter exhausts its budget after about a tenth of a second.
  */
 const NANOS_PER_UNIT = 4;
 const WORK_PER_VALUE = 10;
@@ -35,7 +35,7 @@ function isTrue(value: Value): boolean {
   return value !== 0 && value !== '' && value !== null;
 }
 
-/** Two strings are compared as text, and null equals only itself. All else is compared as numbers. */
+/** Two strings are compared as strings, and null equals only null. All other values are compared as numbers. */
 function areEqual(a: Value, b: Value): boolean {
   if (a === null || b === null || (typeof a === 'string' && typeof b === 'string')) return a === b;
   return toNumber(a) === toNumber(b);
@@ -44,7 +44,7 @@ function areEqual(a: Value, b: Value): boolean {
 function isIn(a: Value, b: Value): boolean {
   if (typeof b === 'string') return typeof a === 'string' && b.includes(a);
   if (!Array.isArray(b)) return false;
-  // A long text must not be read as a number again for each item.
+  // Converts `a` to a number once, so that a long string is not parsed again for each item.
   const number = a === null ? null : toNumber(a);
   return b.some((item) => areEqual(typeof item === 'string' ? a : number, item));
 }
@@ -54,7 +54,7 @@ const numeric = (precedence: number, apply: (a: number, b: number) => number | b
   apply: (a, b) => apply(toNumber(a), toNumber(b)),
 });
 
-/** An open parenthesis waits among the operators, and is never applied. */
+/** Marks an opening parenthesis on the operator stack. It is never applied. */
 const OPEN: Operator = { precedence: 0, apply: () => 0 };
 const OR: Operator = { precedence: 1, apply: (a, b) => isTrue(a) || isTrue(b) };
 const AND: Operator = { precedence: 2, apply: (a, b) => isTrue(a) && isTrue(b) };
@@ -96,7 +96,7 @@ const TOKEN = {
 
 class Compiler {
   readonly program: Instruction[] = [];
-  /** The number of each field that the expression names. */
+  /** Maps each field name in the expression to its index among the values of `readFields`. */
   readonly fields = new Map<string, number>();
   private readonly waiting: Operator[] = [];
   private readonly text: string;
@@ -110,7 +110,7 @@ class Compiler {
     if (this.at < text.length || this.waiting.length > 0) this.fail();
   }
 
-  /** Reads a value with the parentheses and negations around it. */
+  /** Parses an operand with the opening parentheses and negations before it, and the closing parentheses after it. */
   private operand(): void {
     for (let prefix = this.take(TOKEN.prefix); prefix !== null; prefix = this.take(TOKEN.prefix))
       this.waiting.push(prefix === '(' ? OPEN : NOT);
@@ -132,7 +132,7 @@ class Compiler {
     const word = this.take(TOKEN.binary);
     if (word === null) return false;
     const operator = BINARY[word];
-    // Only powers group from the right.
+    // Only `**` is right-associative.
     this.emitDownTo(operator.precedence + (operator === POWER ? 1 : 0));
     this.waiting.push(operator);
     return true;
@@ -179,7 +179,7 @@ class Compiler {
   }
 }
 
-/** Returns the work of comparing a value once. Each string in a list may have to be read as a number. */
+/** Estimates the nanoseconds for comparing a value once. Each string in a list may have to be parsed as a number. */
 function weight(value: Value): number {
   if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + weight(item), WORK_PER_VALUE);
   return typeof value === 'string' ? WORK_PER_TEXT + value.length : WORK_PER_VALUE;
@@ -198,15 +198,16 @@ export class Filter {
   private readonly fields: ReadonlyMap<string, number>;
   private readonly budget: Budget;
 
-  /** `text` has one character per byte. Throws a VectorSetError if it is no expression. */
+  /** `text` is latin1, with one character per byte. Throws a VectorSetError on a syntax error. */
   constructor(text: string, budget: Budget) {
     this.budget = budget;
     ({ program: this.program, fields: this.fields } = new Compiler(text));
   }
 
   /**
-   * Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a CommandError
-   * after too much work.
+   * Evaluates the expression for the JSON attributes of one element. Returns false if the attributes lack any field
+   * that the expression names, even in a branch that does not affect the result. Throws a CommandError if the work
+   * exceeds its limit.
    */
   matches(attributes: string): boolean {
     const values = readFields(attributes, this.fields);

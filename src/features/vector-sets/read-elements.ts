@@ -19,7 +19,10 @@ import { embedding, NUMBERS_AT, RANGE_AT } from './stored-vector.ts';
 import { ROOT } from './vector-sets.ts';
 
 const ANY = Number.POSITIVE_INFINITY;
-/** Up to this many random elements are drawn one by one. For more, all are shuffled. */
+/**
+ * Up to this many distinct random elements are drawn by rejection sampling. For more, an array of all elements is
+ * shuffled.
+ */
 const MAX_FEW = 65536;
 
 const readSet = (ctx: CommandContext): OpenSet | null => openSet(ctx, ctx.findRead(1));
@@ -72,7 +75,8 @@ export function vinfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
   const { sets, root } = set;
   const shape = sets.shape(root);
   const graph = sets.graph(root);
-  // The two zeros are numbers that Redis gives to its sets and nodes. Clients expect their names.
+  // `vset-uid` and `hnsw-max-node-uid` are ids that Redis assigns to its sets and nodes. They are reported as 0 because
+  // clients expect the fields.
   const numbers = Object.entries({
     'hnsw-m': shape.links,
     'vector-dim': shape.dimensions,
@@ -113,7 +117,7 @@ export function vrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
   for (const element of distinctElements(ctx, set, wanted)) sets.replyName(root, element, reply);
 }
 
-/** Returns `count` different elements, in random order. */
+/** Returns `count` distinct elements, in random order. */
 function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: number): Iterable<number> {
   const size = sets.count(root);
   if (count <= MAX_FEW && count * 4 <= size) {
@@ -132,7 +136,7 @@ function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: n
   return elements.subarray(0, count);
 }
 
-/** Returns the first character of one end of a range: `-`, `+`, `[` or `(`. */
+/** Returns the first character of a VRANGE bound: `-`, `+`, `[` or `(`. Throws a VectorSetError for any other bound. */
 function boundKind(args: Args, arg: number, which: string): string {
   const kind = args.textPrefix(arg, 1);
   const kinds = args.length(arg) === 1 ? ['-', '+'] : ['[', '('];

@@ -1,11 +1,12 @@
 /**
- * Reads the vector sets that Redis 8 saves. The form is not published, and was learned from the payloads of Redis 8.8.
+ * Reads the vector sets that Redis 8 saves. The format is not documented, and was derived from the payloads of Redis
+ * 8.8.
  *
  *   | dimensions | elements | quantization + 256 × M | flags | with REDUCE: input dimensions, matrix | element … |
- *   element   | name | attributes, if the flags say so | numbers | count | as many whole numbers |
+ *   element   | name | attributes, if flagged | vector | count | `count` integers |
  *
- * The whole numbers describe the element's place in Redis's graph, and are left out. Only the last one is used: its
- * halves are the length of the original vector and the range of Q8, each as a float32.
+ * The integers describe the element's node in Redis's HNSW graph, and are skipped. Only the last integer is used: its
+ * two halves are the norm of the original vector and the Q8 range, each as a float32.
  */
 import type { ValueSink } from '../../storage/keyspace/data-type.ts';
 import {
@@ -33,7 +34,7 @@ import { MAX_TEXT_BYTES, vectorSetsOf } from './vector-sets.ts';
 export const REDIS_SET_ID = moduleId('vectorset', 0);
 const FLAG = { projection: 1, attributes: 2 } as const;
 const NUMBERS_PER_STEP = 4096;
-/** Redis rounds the entries of its matrix to float32. */
+/** The tolerance for comparing entries of the projection matrix, which Redis rounds to float32. */
 const MATRIX_TOLERANCE = 1e-6;
 
 const halves = new DataView(new ArrayBuffer(8));
@@ -42,7 +43,10 @@ function check(isValid: boolean, what: string): void {
   if (!isValid) throw new DamagedRdbError(`a vector set has ${what}`);
 }
 
-/** Yields after each element. Throws ForeignValueError for a set whose projection is not that of `project`. */
+/**
+ * Reads a set in Redis's format, and yields after each element. Throws ForeignValueError for a set whose projection
+ * matrix differs from the transform in `project`.
+ */
 export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [dimensions, count, options, flags] = Array.from({ length: 4 }, () => readNumberPart(from));
   const [quantization, links] = [QUANTIZATIONS[options % 256], Math.floor(options / 256)];
@@ -66,7 +70,7 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
     check(sets.find(root, name) === 0, 'an element twice');
     sink.reserve(sets.growthBytes(root, shape, name.length + (attributes?.length ?? 0)));
     const element = sets.add(root, name, stored);
-    // Redis, too, loads an empty text as no attributes.
+    // Like Redis, loads an empty string as no attributes.
     if (attributes !== null && attributes.length > 0) sets.setAttributes(root, element, attributes);
     yield;
   }
@@ -74,7 +78,10 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
   if (count === 0) throw new EmptyValueError();
 }
 
-/** Skein keeps no matrix, so with another one it would put queries and new elements in the wrong place. */
+/**
+ * Reads the projection matrix, and returns true if it equals the transform in `project`. Skein stores no matrix, so
+ * with a different matrix it would project queries and new elements incorrectly.
+ */
 function* readsUsualMatrix(from: RdbReader, { dimensions, inputDimensions }: Shape): Generator<void, boolean> {
   const entries = dimensions * inputDimensions;
   const matrix = yield* readStringPart(from, 4 * entries);
@@ -90,7 +97,7 @@ function* readsUsualMatrix(from: RdbReader, { dimensions, inputDimensions }: Sha
   return true;
 }
 
-/** Reads an element from its numbers on, and returns its stored vector. */
+/** Reads the rest of an element, starting at its vector, and returns the stored vector. */
 function* readStored(from: RdbReader, shape: Shape): Generator<void, Buffer> {
   const stored = Buffer.allocUnsafe(storedBytes(shape));
   const numbers = yield* readStringPart(from, stored.length - NUMBERS_AT);
@@ -109,6 +116,6 @@ function* readStored(from: RdbReader, shape: Shape): Generator<void, Buffer> {
   stored.writeFloatLE(shape.quantization === 'int8' ? halves.getFloat32(4, true) : 0, RANGE_AT);
   numbers.copy(stored, NUMBERS_AT);
   const isUsable = length > 0 && Number.isFinite(length) && decode(shape, stored, 0, scratchVector(shape.dimensions));
-  // Redis accepts numbers that are not finite, and scores their vector like a zero vector.
+  // Redis accepts non-finite components, and scores such a vector like a zero vector.
   return isUsable ? stored : encode(shape, new Float64Array(shape.dimensions));
 }

@@ -27,11 +27,14 @@ import { ELEMENT } from './vector-sets.ts';
 
 const USUAL_COUNT = 10;
 const ANY = Number.POSITIVE_INFINITY;
-/** The heap that a search takes for each byte of its filter. */
+/** The heap memory that a search needs for each byte of its FILTER expression. */
 const HEAP_PER_FILTER_BYTE = 32;
 const WORK_PER_FILTER_BYTE = 64;
 
-/** Returns the query of VSIM with the dimensions of the set, and the index of the next argument. */
+/**
+ * Parses the query vector of VSIM, and projects it to the dimensions of the set if necessary. Also returns the index of
+ * the next argument.
+ */
 function queryArgument(ctx: CommandContext, set: OpenSet, shape: Shape): { vector: Float64Array; next: number } {
   if (ctx.args.equalsIgnoreCase(2, 'ele')) {
     const element = findElement(set, ctx.args, 3);
@@ -76,7 +79,8 @@ function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
     else if (takes('epsilon')) request.maxDistance = 2 * epsilonArgument(args, ++arg);
     else if (takes('ef')) request.effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
     else if (is('truth')) isExact = true;
-    // FILTER-EF says when Redis gives up with too few results, which never happens here.
+    // FILTER-EF limits how long Redis searches before it returns too few results. Skein never stops early, so the value
+    // is only validated.
     else if (takes('filter-ef')) integerIn(args, ++arg, 1, ANY, 'ERR invalid FILTER-EF');
     else if (!is('nothread')) throw new VectorSetError('ERR syntax error in VSIM command');
   }
@@ -105,7 +109,10 @@ function replyHits({ hits, request: { withScores, withAttributes } }: Similarity
 
 export const vsimSteps = (ctx: CommandContext): Steps<unknown> => searchSteps(ctx, readVsim);
 
-/** Without a set the arguments are not checked, as in Redis. But the empty reply has the type that they ask for. */
+/**
+ * Writes the empty reply for a missing key. As in Redis, the arguments are not validated, but WITHSCORES or WITHATTRIBS
+ * makes the reply a map.
+ */
 function replyNoHits(args: Args, reply: ReplyWriter): void {
   for (let arg = 4; arg < args.count; arg++)
     if (args.equalsIgnoreCase(arg, 'withscores') || args.equalsIgnoreCase(arg, 'withattribs')) return reply.map(0);
@@ -118,13 +125,13 @@ export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   else replyHits(finishedSearch(ctx, set, readVsim), reply);
 }
 
-/** Returns the graph of a set if the element has its links there, or null. */
+/** Returns the HNSW graph of a set if the element is linked in that graph, otherwise null. */
 function graphWith({ sets, root }: OpenSet, element: number): OpenGraph | null {
   const graph = sets.graph(root);
   return graph?.isLinked(sets.word(element, ELEMENT.row)) === true ? graph : null;
 }
 
-/** Returns the search for the nearest neighbours of an element that exists. */
+/** Returns the request for an exact search for the M nearest neighbors of an existing element. */
 function readNeighbours({ args }: CommandContext, set: OpenSet): SearchRequest {
   const element = findElement(set, args, 2);
   return {
@@ -145,7 +152,7 @@ export const vlinksSteps = (ctx: CommandContext): Steps<unknown> =>
     return element === 0 || graphWith(set, element) !== null ? null : readNeighbours(ctx, set);
   });
 
-/** Replies with the links of each layer, the highest first. */
+/** Replies with the element's neighbors in each layer, highest layer first. */
 function replyLinks(
   { sets, root }: OpenSet,
   graph: OpenGraph,
@@ -159,7 +166,7 @@ function replyLinks(
   decode(shape, sets.stored(root, element), 0, own);
   reply.array(graph.levelOf(row) + 1);
   for (let layer = graph.levelOf(row); layer >= 0; layer--) {
-    // Two threads can add the same link at once.
+    // Removes duplicates, because two threads can add the same link concurrently.
     const links = new Set(graph.linksOf(row, layer));
     if (withScores) reply.map(links.size);
     else reply.array(links.size);
@@ -171,7 +178,10 @@ function replyLinks(
   }
 }
 
-/** An element without links is found by scans, so its one layer has its true nearest neighbours. */
+/**
+ * VLINKS. For an element that is not linked in the graph, replies with one layer that contains its exact nearest
+ * neighbors.
+ */
 export function vlinks(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, 'withscores'))) throw wrongArity('VLINKS');
   const set = openSet(ctx, ctx.findRead(1));

@@ -1,7 +1,7 @@
 /**
- * Runs a search in steps, between which the latch is free (CommandSpec.steps). The key may be deleted or get another
- * set meanwhile, so each step looks it up again, and the handler uses the result only if it is about the set that the
- * key has then.
+ * Runs a search in steps, and releases the latch between them (CommandSpec.steps). The key may be deleted or
+ * overwritten meanwhile, so each step looks the key up again, and the handler uses the result only if the key still
+ * contains the set that was searched.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
@@ -13,20 +13,21 @@ import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
 
 const STEP_MICROS = 400;
 /**
- * A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so
- * that it ends.
+ * A search restarts when its key has been overwritten with another set. After this many attempts the handler runs the
+ * search without releasing the latch, which guarantees termination.
  */
 const MAX_BEGINNINGS = 4;
 
 /**
- * Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a CommandError.
+ * Parses the arguments of the running command. Returns null if no search is needed. Throws a CommandError for invalid
+ * arguments.
  */
 export type RequestReader = (ctx: CommandContext, set: OpenSet) => SearchRequest | null;
 
 interface Outcome {
   /** The set that was searched (VectorSets.identity). */
   readonly identity: number;
-  /** Its ROOT.changes when the search began. */
+  /** The set's ROOT.changes when the search began. */
   readonly changes: number;
   readonly found: SimilaritySearch | CommandError | null;
 }
@@ -35,8 +36,8 @@ const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
 const changesOf = ({ sets, root }: OpenSet): number => sets.word(root, ROOT.changes);
 
 /**
- * Returns the set of the command's key, or null. A step of a read records nothing, so it leaves an expired key to the
- * handler.
+ * Returns the vector set at the command's key, or null. A step of a read command must not write records, so an expired
+ * key is treated as missing and the handler deletes it.
  */
 function peekSet(ctx: CommandContext): OpenSet | null {
   const { args } = ctx;
@@ -46,7 +47,8 @@ function peekSet(ctx: CommandContext): OpenSet | null {
 }
 
 /**
- * Searches `first`, whose latch is held. `lookUp` returns the set in later steps. Returns null if that is another one.
+ * Searches the set `first`, whose latch is held. Later steps get the set from `lookUp`. Returns null if the key no
+ * longer contains the same set.
  */
 function* searchSet(
   ctx: CommandContext,
@@ -60,7 +62,8 @@ function* searchSet(
     const request = readRequest(ctx, first);
     if (request === null) return { identity, changes, found: null };
     const search = new SimilaritySearch(first, request, ctx.budget);
-    // A step gives way to a thread that wants the latch. The next one does not, so that writes cannot starve it.
+    // A step ends early when another thread wants the latch. The following step does not, so that writes cannot starve
+    // the search.
     let hasGivenWay = false;
     const givesWay = (): boolean => (hasGivenWay ||= ctx.isLatchSought?.() === true);
     const nextPace = (): Pace => {
@@ -82,8 +85,8 @@ function* searchSet(
 }
 
 /**
- * Runs the steps for the key in argument 1. Returns null if it has no set, or has got another one too often. A
- * CommandError is not thrown, but kept for `finishedSearch`.
+ * Runs the search steps for the key in argument 1. Returns null if the key contains no vector set, or was overwritten
+ * too often. A CommandError is not thrown, but stored in the outcome for `finishedSearch`.
  */
 export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): Steps<Outcome | null> {
   for (let beginnings = 0; beginnings < MAX_BEGINNINGS; beginnings++) {
@@ -97,17 +100,18 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
   return null;
 }
 
-/** Returns the result of the command's steps, unless there is none or it is out of date. */
+/** Returns the result of the command's steps, or null if there is no result or the result is out of date. */
 function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
   const outcome = ctx.stepsResult as Outcome | null | undefined;
   if (outcome?.identity !== identityOf(set) || outcome.found === null) return null;
-  // A client with CLIENT TRACKING keeps the reply until the next change, so the reply must show all earlier ones.
+  // A client with CLIENT TRACKING caches the reply until the next invalidation, so the reply must reflect all earlier
+  // changes.
   return outcome.changes === changesOf(set) || ctx.session!.tracking === null ? outcome : null;
 }
 
 /**
- * Returns the complete search of the running command in the set of its key. Without a result of the steps, as in
- * transactions, scripts and snapshots of connections, it searches now. Throws a CommandError.
+ * Returns the completed search of the running command in `set`. If the steps left no usable result, as in transactions,
+ * scripts and CLIENT SNAPSHOT, runs the whole search now. Throws a CommandError.
  */
 export function finishedSearch(
   ctx: CommandContext,

@@ -1,7 +1,4 @@
-/**
- * What all commands of vector sets do: find the set, read a vector or a number from their arguments, and reply with
- * errors.
- */
+/** Helpers for all vector set commands: key lookup, parsing of vector and integer arguments, and error replies. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -11,7 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_DIMENSIONS, readVector } from '../vectors/distances.ts';
 import { TYPE_VECTOR_SET, type VectorSets, vectorSetsOf } from './vector-sets.ts';
 
-/** Its message is the whole error reply, including a code such as ERR. */
+/** An error of a vector set command. Its message is the whole error reply, including a code such as ERR. */
 export class VectorSetError extends CommandError {}
 
 export const INVALID_VECTOR = 'ERR invalid vector specification';
@@ -20,7 +17,7 @@ export const MAX_EFFORT = 1_000_000;
 export interface OpenSet {
   readonly sets: VectorSets;
   readonly root: number;
-  /** The entry of the key. */
+  /** The handle of the key's entry in the keyspace. */
   readonly entry: number;
 }
 
@@ -31,7 +28,7 @@ export function openSet(ctx: CommandContext, entry: number): OpenSet | null {
   return { sets: vectorSetsOf(ctx.ks), root: ctx.ks.structure(entry), entry };
 }
 
-/** Returns the element that argument `arg` names, or 0 if it or the set does not exist. */
+/** Returns the handle of the element that argument `arg` names, or 0 if the element or the set does not exist. */
 export function findElement(set: OpenSet | null, args: Args, arg: number): number {
   return set === null ? 0 : set.sets.find(set.root, viewOf(args, arg));
 }
@@ -57,14 +54,17 @@ export function dimensionMismatch(given: number, expected: number): VectorSetErr
   return new VectorSetError(`ERR Vector dimension mismatch - got ${given} but set has ${expected}`);
 }
 
-/** Returns the error for a vector with `given` dimensions, where the projection of REDUCE takes `expected`. */
+/** Returns the error for a vector with `given` dimensions, where the projection of REDUCE requires `expected`. */
 export function inputMismatch(given: number, expected: number): VectorSetError {
   return new VectorSetError(
     `ERR Input dimension mismatch for projection - got ${given} but projection expects ${expected}`,
   );
 }
 
-/** Returns the integer in argument `arg`. Throws `error` if there is none from `min` to `max`. */
+/**
+ * Parses argument `arg` as an integer from `min` to `max`. Throws a VectorSetError with the message `error` if the
+ * argument is missing, malformed or out of range.
+ */
 export function integerIn(args: Args, arg: number, min: number, max: number, error: string): number {
   const value = arg < args.count ? parseLong(args.buf, args.starts[arg], args.ends[arg]) : Number.NaN;
   if (!(value >= min && value <= max)) throw new VectorSetError(error);
@@ -72,8 +72,8 @@ export function integerIn(args: Args, arg: number, min: number, max: number, err
 }
 
 /**
- * Reads `FP32 blob` or `VALUES count number …` from argument `arg` on. Returns the vector and the index of the next
- * argument.
+ * Parses `FP32 blob` or `VALUES count number …`, starting at argument `arg`. Returns the vector and the index of the
+ * next argument. Throws a VectorSetError for an invalid vector.
  */
 export function vectorArgument(ctx: CommandContext, arg: number): { vector: Float64Array; next: number } {
   const { args } = ctx;
@@ -87,12 +87,15 @@ export function vectorArgument(ctx: CommandContext, arg: number): { vector: Floa
     ? readVector(args.buf, args.starts[arg + 1], 'FLOAT32', vector)
     : readValues(args, arg + 2, vector);
   if (!areFinite && !ctx.isRecord) throw new VectorSetError(`${INVALID_VECTOR}: a number is not a finite float32`);
-  // A Redis master accepts such a vector, and scores it like a zero vector.
+  // A Redis master accepts a vector with non-finite components, and scores it like a zero vector.
   if (!areFinite) vector.fill(0);
   return { vector, next: arg + 2 + (isBlob ? 0 : count) };
 }
 
-/** Returns false if a number is beyond the range of a float32. */
+/**
+ * Parses the components of `vector`, starting at argument `first`. Returns false if a component exceeds the float32
+ * range. Throws a VectorSetError if an argument is not a number.
+ */
 function readValues({ buf, starts, ends }: Args, first: number, vector: Float64Array): boolean {
   let areFinite = true;
   for (let i = 0; i < vector.length; i++) {

@@ -1,6 +1,6 @@
 /**
- * One search for the elements nearest to a vector. It runs in steps, and keeps copies of its hits, so the set may
- * change in between.
+ * One nearest neighbor search in a vector set. It runs in steps and stores copies of its hits, so the set may change
+ * between the steps.
  */
 
 import type { Budget } from '../../engine/api/budget.ts';
@@ -15,31 +15,31 @@ import { ROOT } from './vector-sets.ts';
 
 /** The distance of opposite vectors. */
 const MAX_DISTANCE = 2;
-/** The heap that a hit takes besides its texts. */
+/** The heap memory of one hit, excluding its name and attributes. */
 const HIT_BYTES = 200;
 const NANOS = { filter: 500, hit: 1000 } as const;
-/** Taking a hit out of a heap of a million takes this long. */
+/** The time to remove one hit from a binary heap of a million hits. */
 const MICROS_PER_SORTED_HIT = 4;
 
 export interface SearchRequest {
   /**
-   * A stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the constructor
-   * reads it.
+   * The query as a stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the
+   * constructor of SimilaritySearch reads the buffer.
    */
   readonly stored: Buffer;
   readonly count: number;
-  /** EF, or EXACT. */
+  /** HNSW's ef (the option EF), or EXACT for a scan of all elements. */
   readonly effort: number;
-  /** The greatest distance, which is twice what a score lacks to 1. */
+  /** The maximum distance of a hit. A distance is 2 × (1 - score). */
   readonly maxDistance: number;
   readonly filter: Filter | null;
   readonly withScores: boolean;
   readonly withAttributes: boolean;
-  /** The name of an element that is left out. */
+  /** The name of an element to exclude from the result. */
   readonly without?: string;
 }
 
-/** The texts have one character per byte. */
+/** One hit. The strings are latin1, with one character per byte. */
 export interface Similar {
   readonly name: string;
   readonly distance: number;
@@ -49,8 +49,8 @@ export interface Similar {
 const bytesOf = ({ name, attributes }: Similar): number => HIT_BYTES + name.length + (attributes?.length ?? 0);
 
 /**
- * Returns the distance of a stored vector from a decoded one. It is a float32, as in Redis, so the order of the sums
- * does not decide between equal vectors.
+ * Returns the cosine distance between a decoded query and a stored vector. The result is rounded to float32, as in
+ * Redis, so that the order of summation does not break ties between equal vectors.
  */
 export function distanceTo(query: Float64Array, shape: Shape, stored: Buffer): number {
   const unit = scratchVector(query.length);
@@ -58,19 +58,25 @@ export function distanceTo(query: Float64Array, shape: Shape, stored: Buffer): n
   return Math.min(MAX_DISTANCE, Math.max(0, Math.fround(1 - Math.fround(product(query, unit)))));
 }
 
-/** Call `searchStep` under the latch until it is done, then `sortStep`. The heap of the hits is held in `budget`. */
+/**
+ * Call `searchStep` under the latch until it returns true, then `sortStep` until it returns true. The heap memory of
+ * the hits is charged to `budget`.
+ */
 export class SimilaritySearch implements SearchVisitor {
   readonly request: SearchRequest;
-  /** The result, the farthest first. */
+  /** The result, farthest hit first. */
   readonly hits: Similar[] = [];
   private readonly shape: Shape;
   private readonly budget: Budget;
   private readonly query: Float64Array;
   private readonly search: VectorSearch;
   private readonly best: Nearest<Similar>;
-  /** The names in `best`. An element that is removed and added again can be met in a second row. */
+  /**
+   * The names in `best`, to prevent duplicates: an element that is removed and added again between steps can be visited
+   * in a second row.
+   */
   private readonly names = new Set<string>();
-  /** The set as it is in the running step. */
+  /** The set as the current step has looked it up. */
   private set: OpenSet;
 
   constructor(set: OpenSet, request: SearchRequest, budget: Budget) {
@@ -84,14 +90,15 @@ export class SimilaritySearch implements SearchVisitor {
     this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
   }
 
-  /** Returns true after the last step. Throws a CommandError if the hits or the filter pass a limit. */
+  /** Returns true after the last step. Throws a CommandError if the hits or the filter exceed a limit of the budget. */
   searchStep(set: OpenSet, pace: Pace): boolean {
     this.set = set;
     return this.search.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), pace, this);
   }
 
   /**
-   * Sorts for about `micros` microseconds after the search, and needs no latch. Returns true when `hits` is complete.
+   * Moves hits to `hits` in sorted order for about `micros` microseconds. Call it after the search; it needs no latch.
+   * Returns true when `hits` is complete.
    */
   sortStep(micros: number): boolean {
     for (let left = micros / MICROS_PER_SORTED_HIT; left > 0 && this.best.size > 0; left--)
@@ -99,12 +106,18 @@ export class SimilaritySearch implements SearchVisitor {
     return this.best.size === 0;
   }
 
-  /** Quantized vectors can be a little farther apart than MAX_DISTANCE, and count as that far. */
+  /**
+   * The distance limit for the scan. Distances of quantized vectors can slightly exceed MAX_DISTANCE and are then
+   * clamped, so a limit of MAX_DISTANCE must exclude no row.
+   */
   get limit(): number {
     return this.best.limit < MAX_DISTANCE ? this.best.limit : Number.POSITIVE_INFINITY;
   }
 
-  /** The filter is asked only here, because reading the attributes costs ten times as much as the scan of a row. */
+  /**
+   * Applies the filter to a candidate row and computes its exact distance. The filter runs only on candidates, because
+   * reading the attributes costs ten times as much as scanning a row. Returns the estimated extra nanoseconds.
+   */
   visit(row: number): number {
     const { sets, root } = this.set;
     const { filter, withAttributes, without } = this.request;

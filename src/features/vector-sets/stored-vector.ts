@@ -1,46 +1,51 @@
 /**
- * The form in which a set keeps a vector. It is normalized and then quantized as in Redis, so that VEMB and the scores
- * are those of Redis.
+ * The format in which a set stores a vector. The vector is normalized and then quantized as in Redis, so that VEMB and
+ * the scores equal Redis's.
  *
- *   | length of the original f64 | range f32 | numbers |
+ *   | norm of the original vector f64 | range f32 | components |
  *
  *   f32    a float32 per dimension
- *   int8   a byte per dimension; 127 stands for `range`, the greatest magnitude
- *   bin    a bit per dimension that is set for a positive number, in words of 64 bits
+ *   int8   a byte per dimension (scalar quantization); 127 represents `range`, the greatest magnitude
+ *   bin    a bit per dimension that is set for a positive component, in words of 64 bits
  */
 import { largestMagnitude, normalize, product, readVector } from '../vectors/distances.ts';
 
-/** The names are those of VINFO. Files have their indexes. */
+/** The names that VINFO reports. Files store the index in this array. */
 export const QUANTIZATIONS = ['f32', 'int8', 'bin'] as const;
 export type Quantization = (typeof QUANTIZATIONS)[number];
 
 export const RANGE_AT = 8;
 export const NUMBERS_AT = 12;
 const MAX_CODE = 127;
-/** Below this sum, subnormal float32 squares make the length inaccurate. */
+/** Below this sum of squares, subnormal float32 values make the norm inaccurate. */
 const MIN_FLOAT32_SQUARES = 2 ** -100;
 
-/** What all vectors of a set have in common. It is fixed by the first VADD. */
+/** The parameters that all vectors of a set share. The first VADD fixes them. */
 export interface Shape {
   readonly dimensions: number;
   /** The dimensions before REDUCE, or 0 if the set has no projection. */
   readonly inputDimensions: number;
   readonly quantization: Quantization;
-  /** The option M: the links of an element in each layer of the graph, and twice as many in the lowest. */
+  /**
+   * HNSW's M (the option M): the maximum number of neighbors of an element in each upper layer. Layer 0 allows 2 × M.
+   */
   readonly links: number;
 }
 
 export const LINKS = { min: 4, usual: 16, max: 4096 } as const;
-/** The option EF of VADD and of VSIM, if it is not given. */
+/** The defaults of the option EF: efConstruction for VADD, and ef for VSIM. */
 export const USUAL_EFFORT = { link: 200, search: 100 } as const;
 
-/** Returns the length of a stored vector, including the original length and the range before its numbers. */
+/** Returns the size of a stored vector in bytes, including the norm and the range before its components. */
 export function storedBytes({ dimensions, quantization }: Shape): number {
   if (quantization === 'bin') return NUMBERS_AT + Math.ceil(dimensions / 64) * 8;
   return NUMBERS_AT + dimensions * (quantization === 'f32' ? 4 : 1);
 }
 
-/** Returns the stored form of a vector whose numbers are finite and about within the range of a float32. */
+/**
+ * Normalizes and quantizes a vector, and returns the stored vector. The components must be finite and roughly within
+ * the float32 range.
+ */
 export function encode(shape: Shape, vector: Float64Array): Buffer {
   const stored = Buffer.allocUnsafe(storedBytes(shape)).fill(0);
   const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
@@ -55,7 +60,7 @@ export function encode(shape: Shape, vector: Float64Array): Buffer {
     const factor = range === 0 ? 0 : Math.fround(MAX_CODE / range);
     view.setFloat32(RANGE_AT, range, true);
     for (let i = 0; i < unit.length; i++) {
-      // Halves are rounded away from zero.
+      // Rounds halfway cases away from zero.
       const scaled = Math.fround(unit[i] * factor);
       stored[NUMBERS_AT + i] = Math.trunc(scaled + (Number(scaled > 0) - 0.5));
     }
@@ -64,9 +69,9 @@ export function encode(shape: Shape, vector: Float64Array): Buffer {
 }
 
 /**
- * Fills `unit` with the normalized vector, and returns the original length, which is 1 for a zero vector. The float32
- * operations and their order are those of Redis, so that the results are equal in every bit. Where the squares would
- * overflow or underflow, double precision is used.
+ * Fills `unit` with the normalized vector, and returns the original norm, or 1 for a zero vector. Uses the same float32
+ * operations in the same order as Redis, so that the results are bit-identical. Falls back to double precision if the
+ * squares would overflow or underflow.
  */
 function normalizeAsFloat32(vector: Float64Array, unit: Float64Array): number {
   const { fround } = Math;
@@ -87,7 +92,8 @@ function normalizeAsFloat32(vector: Float64Array, unit: Float64Array): number {
 }
 
 /**
- * Fills `unit` with the normalized vector that the stored form at buf[at] stands for. Returns false if that is damaged.
+ * Dequantizes the stored vector at buf[at] into `unit`, without restoring its norm. Returns false if the stored vector
+ * contains a non-finite number.
  */
 export function decode({ quantization }: Shape, buf: Buffer, at: number, unit: Float64Array): boolean {
   const start = at + NUMBERS_AT;
@@ -102,12 +108,12 @@ export function decode({ quantization }: Shape, buf: Buffer, at: number, unit: F
   return Number.isFinite(step);
 }
 
-/** Returns what 1 stands for among the int8 of the stored form at buf[at]. */
+/** Returns the quantization step of the int8 stored vector at buf[at]: the value that the code 1 represents. */
 export function stepOf(buf: Buffer, at: number): number {
   return buf.readFloatLE(at + RANGE_AT) / MAX_CODE;
 }
 
-/** Returns what is left of the original vector: the reply of VEMB. */
+/** Reconstructs the original vector as precisely as its quantization allows. This is the reply of VEMB. */
 export function embedding(shape: Shape, stored: Buffer): Float64Array {
   const vector = new Float64Array(shape.dimensions);
   decode(shape, stored, 0, vector);
@@ -115,7 +121,8 @@ export function embedding(shape: Shape, stored: Buffer): Float64Array {
   const length = stored.readDoubleLE(0);
   const range = stored.readFloatLE(RANGE_AT);
   return vector.map((number, i) => {
-    // Redis rounds the product with the range before it divides. That overflows for a huge range from RESTORE.
+    // Redis rounds code × range to float32 before it divides by 127. That product can overflow if RESTORE supplied a
+    // huge range; the decoded value is used then.
     const rounded = shape.quantization === 'int8' ? Math.fround(stored.readInt8(NUMBERS_AT + i) * range) : Number.NaN;
     const unit = Number.isFinite(rounded) ? rounded / MAX_CODE : number;
     const original = Math.fround(unit) * length;
@@ -124,9 +131,9 @@ export function embedding(shape: Shape, stored: Buffer): Float64Array {
 }
 
 /**
- * Returns the projection of REDUCE, which is the same as in Redis: number i is the sum of all numbers j, negated where
- * i & j has an odd count of bits, divided by the root of their count. That is the beginning of a Walsh-Hadamard
- * transform, which needs no matrix.
+ * Applies the projection of REDUCE, as Redis does: output i is the sum of all inputs j, each negated if i & j has an
+ * odd number of set bits, divided by the square root of the number of inputs. These are the first outputs of a fast
+ * Walsh-Hadamard transform, so no matrix is stored.
  */
 export function project(vector: Float64Array, dimensions: number): Float64Array {
   const sums = new Float64Array(2 ** Math.ceil(Math.log2(vector.length)));
@@ -146,7 +153,7 @@ export function project(vector: Float64Array, dimensions: number): Float64Array 
 
 let scratch = new Float64Array(0);
 
-/** Returns an array that is valid until the next call of this function or of `encode`. */
+/** Returns a reused array, whose contents are valid until the next call of this function or of `encode`. */
 export function scratchVector(dimensions: number): Float64Array {
   if (scratch.length !== dimensions) scratch = new Float64Array(dimensions);
   return scratch;

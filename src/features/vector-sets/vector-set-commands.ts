@@ -1,4 +1,4 @@
-/** The table of the commands of vector sets. */
+/** The command table of vector sets. */
 
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
@@ -53,7 +53,7 @@ function command(
   return family(name, '8.0.0', arity, [...flags, 'module'], [key], {
     run: replyingErrors(run),
     arguments: [keyArgument(), ...args],
-    // No other server can load a set from Skein's snapshot, so none gets its changes.
+    // Redis and Valkey cannot load a vector set from Skein's snapshot, so they do not receive its changes either.
     ...(isWrite ? { isWrapped: true } : {}),
     ...details,
   });

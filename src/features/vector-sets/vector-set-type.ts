@@ -1,7 +1,7 @@
 /**
- * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the
- * value of a module with a name of Skein's own. The rows are made again when it is read, and later the graph.
- * redis-sets.ts reads the format of Redis.
+ * Vector sets as a DataType. Redis's format is undocumented and contains Redis's own graph, so RDB files and DUMP
+ * payloads store a set as a module value with a Skein-specific module name. Loading recreates the rows; the graph is
+ * restored from the graph cache or rebuilt later. redis-sets.ts reads Redis's format.
  *
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
@@ -33,9 +33,9 @@ import {
 
 const MODULE_ID = moduleId('SkeinVect', 1);
 const SAVED_WORDS = [ROOT.dimensions, ROOT.inputDimensions, ROOT.quantization, ROOT.links];
-/** This many bytes count like one element of other types in the budget of a step. */
+/** In the budget of a snapshot step, this many bytes count as one element of other types. */
 const BYTES_PER_ELEMENT = 512;
-/** No vector of float32 numbers is longer, also after a projection. */
+/** An upper bound for the norm of a float32 vector, even after a projection. */
 const MAX_LENGTH = 1e45;
 
 export const VECTOR_SET_TYPE: DataType = {
@@ -53,7 +53,9 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const view = blocks.another();
   const names = new TreeWalk(blocks.another());
   let vectorBytes = 0;
-  /** The table of rows, and how many bytes of a stored vector are there. */
+  /**
+   * The root of the row table, and the number of bytes of each stored vector that only its row contains (int8 codes).
+   */
   let rows = 0;
   let codeBytes = 0;
   const word = (block: number, index: number): number => {
@@ -61,8 +63,8 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     return view.i32[(view.byte >> 2) + index];
   };
   /**
-   * Writes bytes of the open block, as a string that `moreBytes` will complete. Vectors do not compress, so nothing is
-   * tried.
+   * Writes bytes of the open block as an RDB string, to which the caller appends `moreBytes` further bytes. Vectors do
+   * not compress well, so compression is not attempted.
    */
   const writeBytes = (offset: number, bytes: number, moreBytes = 0): number => {
     out.length(MODULE_PART.string);
@@ -119,7 +121,10 @@ function readShape(from: RdbReader): Shape {
   return { dimensions, inputDimensions, quantization: QUANTIZATIONS[quantization], links };
 }
 
-/** Returns a view that is valid until the next read. `part` is the mark that was read before it. */
+/**
+ * Reads a string, and returns a view that is valid until the next read. `part` is the module opcode that the caller
+ * read before the string.
+ */
 function readBytes(from: RdbReader, part: number): Buffer {
   check(part === MODULE_PART.string, 'an incomplete element');
   from.string();
@@ -127,7 +132,7 @@ function readBytes(from: RdbReader, part: number): Buffer {
   return from.sBuf.subarray(from.sStart, from.sEnd);
 }
 
-/** Yields after each element. */
+/** Reads a set in Skein's format, and yields after each element. Throws DamagedRdbError. */
 function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const shape = readShape(from);
   const sets = vectorSetsOf(sink.ks);

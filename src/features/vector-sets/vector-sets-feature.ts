@@ -1,4 +1,4 @@
-/** The feature vector sets, with the commands of Redis 8. */
+/** The vector sets feature, which provides the V commands of Redis 8. */
 import type { Feature } from '../../server/main/feature.ts';
 import { graphUpkeep } from '../vectors/graph-upkeep.ts';
 import { VECTOR_SET_COMMANDS } from './vector-set-commands.ts';
@@ -11,7 +11,7 @@ export const VECTOR_SETS: Feature = {
   commands: VECTOR_SET_COMMANDS,
   main: async () => ({
     createPart({ features }) {
-      // A snapshot does not store the EF of VADD, so a loaded set cannot be compared by it.
+      // A snapshot does not store the EF of VADD, so saved graphs cannot be matched to a loaded set by efConstruction.
       features.graphCache?.addOwner({ arenaOf: (ks) => ks.arena, isFilling: () => false, knowsEfConstruction: false });
       return {};
     },

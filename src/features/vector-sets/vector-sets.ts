@@ -1,17 +1,18 @@
 /**
  * The vector sets of one shard. The shard's latch must be held.
  *
- *   root         the words of ROOT, then the bytes of all elements and attributes as a double
+ *   root         the words of ROOT, then the total bytes of all elements and attributes as a double
  *   names        an OrderedTree of the elements, by name
- *   rows         the rounded vectors and their graph, for searches (src/features/vectors)
+ *   rows         the quantized vectors and their HNSW graph, for searches (src/features/vectors)
  *   owners       a word per row: its element, or, if the row is free, the next free row + 1
- *   element      | bytes of the name | row | attributes or 0 | stored vector (stored-vector.ts) | name |
- *   attributes   | bytes | text |
+ *   element      | name length | row | attributes or 0 | stored vector (stored-vector.ts) | name |
+ *   attributes   | length | JSON text |
  *
- * With int8 the row has the very numbers of the stored vector, so the element has only what comes before them.
+ * With int8 quantization the row contains exactly the codes of the stored vector, so the element stores only the norm
+ * and the range.
  *
- * Invariant 1: an element keeps its row as long as it exists, so a scan in steps meets it exactly once.
- * Invariant 2: a set with a key has at least one element.
+ * Invariant 1: an element keeps its row as long as it exists, so a scan in steps visits it exactly once.
+ * Invariant 2: a set that is stored under a key contains at least one element.
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -36,7 +37,7 @@ import {
 } from './stored-vector.ts';
 
 export const TYPE_VECTOR_SET = 10;
-/** The longest name and the longest attributes, in bytes. Both become strings in a search. */
+/** The maximum length of a name and of the attributes, in bytes. A search converts both to JavaScript strings. */
 export const MAX_TEXT_BYTES = 0xfffffe;
 
 export const ROOT = {
@@ -44,7 +45,7 @@ export const ROOT = {
   inputDimensions: 1,
   quantization: 2,
   links: 3,
-  /** The bytes of the stored vector that an element has. */
+  /** The number of bytes of the stored vector that are in the element's block. */
   storedBytes: 4,
   names: 5,
   rows: 6,
@@ -54,10 +55,10 @@ export const ROOT = {
   firstFreeRow: 9,
   /** The number of elements with attributes. */
   attributes: 10,
-  /** These two make the identity. */
+  /** The creating thread and its serial number, which together form the set's `identity`. */
   thread: 11,
   serial: 12,
-  /** It differs after each change of an element. */
+  /** A counter that increases with each change of an element. */
   changes: 13,
 } as const;
 export const ELEMENT = { nameBytes: 0, row: 1, attributes: 2 } as const;
@@ -66,23 +67,26 @@ export const ATTRIBUTES_HEADER_BYTES = 4;
 const ROOT_ELEMENT_BYTES = 7;
 const ROOT_BYTES = 64;
 const MIN_OWNERS_BYTES = 16;
-/** The tree's key holds this many bytes of a name, which spares most comparisons a look at the element. */
+/** The tree's key contains this many leading bytes of a name, so most comparisons need not read the element. */
 const KEY_BYTES = 6;
 
 /** The number of sets that this thread has created. */
 let serial = 0;
 
-/** Returns the one object for all vector sets of this keyspace's shard. */
+/** Returns the VectorSets object of this keyspace's shard. */
 export function vectorSetsOf(ks: Keyspace): VectorSets {
   return ks.values.kind(TYPE_VECTOR_SET) as VectorSets;
 }
 
-/** Names sets and elements by the handles of their blocks. Reserve `growthBytes` before a change that allocates. */
+/**
+ * Operates on sets and elements, which are identified by the handles of their blocks. The caller must reserve
+ * `growthBytes` before a change that allocates.
+ */
 export class VectorSets implements ValueKind, TieBreak {
   readonly rows: VectorRows;
   private readonly arena: Arena;
   private openedTree: OrderedTree | null = null;
-  /** The name that `compare` compares with, and the offset of the names in the elements of its set. */
+  /** The name that `compare` compares with, and the byte offset of the name in each element of the searched set. */
   private probe: Buffer | null = null;
   private nameAt = 0;
 
@@ -91,7 +95,7 @@ export class VectorSets implements ValueKind, TieBreak {
     this.rows = new VectorRows(arena);
   }
 
-  /** A shard without vector sets needs no tree object. */
+  /** Created lazily, because a shard without vector sets needs no tree object. */
   private get tree(): OrderedTree {
     this.openedTree ??= new OrderedTree(this.arena, this);
     return this.openedTree;
@@ -108,7 +112,10 @@ export class VectorSets implements ValueKind, TieBreak {
     };
   }
 
-  /** Returns a number that no other set of the process has, and that stays when blocks move. */
+  /**
+   * Returns a number that is unique among the sets of the process, and that does not change when defragmentation moves
+   * blocks.
+   */
   identity(root: number): number {
     return this.word(root, ROOT.thread) * 2 ** 32 + (this.word(root, ROOT.serial) >>> 0);
   }
@@ -123,26 +130,32 @@ export class VectorSets implements ValueKind, TieBreak {
     return isFound ? this.tree.entry() : 0;
   }
 
-  /** Returns the number of elements before a name. If `isIncluded`, an element with that name counts too. */
+  /**
+   * Returns the number of elements whose names sort before `name`. With `isIncluded`, also counts an element with that
+   * name.
+   */
   countUpTo(root: number, name: Buffer, isIncluded: boolean): number {
     return this.seek(root, name, isIncluded) ? this.tree.rank(0) : this.count(root);
   }
 
-  /** Returns the element at a position in the order of names, from 0 to count - 1. */
+  /** Returns the element with the given rank in name order, from 0 to count - 1. */
   elementAt(root: number, rank: number): number {
     this.tree.seekRank(this.word(root, ROOT.names), rank);
     return this.tree.entry();
   }
 
   /**
-   * Returns the element behind the last one that `elementAt` or this method has returned, or 0. No other search may
-   * come in between.
+   * Returns the element after the one that `elementAt` or this method returned last, or 0. No other tree lookup may
+   * happen in between, because all lookups share one cursor.
    */
   nextElement(): number {
     return this.tree.next() ? this.tree.entry() : 0;
   }
 
-  /** Returns the graph for the present step, or null if the set has never been large enough for one. */
+  /**
+   * Returns the set's HNSW graph, valid until the latch is released, or null if the set has never been large enough for
+   * a graph.
+   */
   graph(root: number): OpenGraph | null {
     return this.rows.openGraph(this.word(root, ROOT.rows));
   }
@@ -151,7 +164,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return this.word(this.word(root, ROOT.owners), row);
   }
 
-  /** This and the next two methods may return views, which are valid until the next change. */
+  /** `name`, `stored` and `attributes` may return views of the arena, which are valid until the next change. */
   name(root: number, element: number): Buffer {
     const offset = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     return this.bytes(element, offset, this.word(element, ELEMENT.nameBytes));
@@ -168,7 +181,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.word(block, 0));
   }
 
-  /** Replies with the name of an element. It makes no view, which would take longer than the copy. */
+  /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */
   replyName(root: number, element: number, reply: ReplyWriter): void {
     const start = ((element & OFFSET_MASK) << 4) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     const end = start + this.word(element, ELEMENT.nameBytes);
@@ -182,8 +195,8 @@ export class VectorSets implements ValueKind, TieBreak {
   // ---- changing
 
   /**
-   * Returns the most bytes that adding an element allocates, with `textBytes` of name and attributes. Root 0 includes
-   * the creation of the set.
+   * Returns an upper bound for the bytes that adding an element allocates, if its name and attributes total
+   * `textBytes`. With root 0 the result includes the creation of the set.
    */
   growthBytes(root: number, shape: Shape, textBytes: number): number {
     const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
@@ -202,8 +215,8 @@ export class VectorSets implements ValueKind, TieBreak {
     this.setWord(root, ROOT.links, shape.links);
     this.setWord(root, ROOT.storedBytes, ownBytes(shape));
     this.setWord(root, ROOT.names, this.tree.create());
-    // The stored vectors are normalized already. Normalizing them again after their quantization would change the
-    // scores.
+    // Uses the metric IP, not COSINE: the stored vectors are already normalized, and normalizing them again after
+    // quantization would change the scores.
     this.setWord(
       root,
       ROOT.rows,
@@ -215,7 +228,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return root;
   }
 
-  /** Adds an element whose name the set does not have, and returns it. */
+  /** Adds an element and returns its handle. The set must not contain `name` yet. */
   add(root: number, name: Buffer, stored: Buffer): number {
     const element = this.allocate(root, ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes) + name.length);
     const row = this.takeRow(root);
@@ -316,7 +329,7 @@ export class VectorSets implements ValueKind, TieBreak {
     );
   }
 
-  /** Orders an element against the probe. The tree calls it for names that begin alike. */
+  /** Compares an element's name with `probe`. The tree calls it for names whose first KEY_BYTES bytes are equal. */
   compare(element: number): number {
     const probe = this.probe as Buffer;
     const start = ((element & OFFSET_MASK) << 4) + this.nameAt;
@@ -329,8 +342,8 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /**
-   * Runs an operation of the tree for a name. The name is dropped afterwards, because it may keep a long buffer of a
-   * client alive.
+   * Runs a tree operation with `name` as the probe. Clears the probe afterwards, because the reference could keep a
+   * large client buffer alive.
    */
   private withProbe<Result>(root: number, name: Buffer, use: (names: number, key: number) => Result): Result {
     let key = 0;

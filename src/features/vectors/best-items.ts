@@ -1,9 +1,9 @@
 /**
- * Keeps the first items of an order among those that it is offered. It is a heap, so no single call takes long, as
- * sorting an array would.
+ * Keeps the `capacity` smallest of the offered items according to `compare`. It is a binary max-heap, so no single call
+ * takes long, as sorting an array would.
  */
 export class BestItems<Item> {
-  /** No item comes before one of its two children. */
+  /** A max-heap: no item sorts before either of its children. */
   private readonly heap: Item[] = [];
   private readonly capacity: number;
   private readonly compare: (a: Item, b: Item) => number;
@@ -17,12 +17,15 @@ export class BestItems<Item> {
     return this.heap.length;
   }
 
-  /** The last item of the order. There must be one. */
+  /** The greatest item that is kept. The heap must not be empty. */
   get last(): Item {
     return this.heap[0];
   }
 
-  /** Returns the item for which there is no room, which may be this one, or undefined. */
+  /**
+   * Adds an item. If the capacity is exceeded, returns the evicted item, which may be `item` itself. Otherwise returns
+   * undefined.
+   */
   offer(item: Item): Item | undefined {
     const { heap } = this;
     if (heap.length >= this.capacity)
@@ -36,7 +39,7 @@ export class BestItems<Item> {
     return undefined;
   }
 
-  /** Removes the last item of the order. There must be one. */
+  /** Removes and returns the greatest item. The heap must not be empty. */
   takeLast(): Item {
     const item = this.heap.pop()!;
     return this.heap.length === 0 ? item : this.replaceLast(item);

@@ -1,18 +1,20 @@
-/** Vectors as numbers: how they are read from bytes, and their true distances, in double precision. */
+/** Unquantized vectors: conversion from and to bytes, and exact distances in double precision. */
 import { decodeBfloat16, decodeFloat16, encodeBfloat16, encodeFloat16 } from './half-floats.ts';
 
-/** L2 is the squared distance. IP is 1 minus the product, and COSINE is the same for the normalized vectors. */
+/**
+ * L2 is the squared Euclidean distance. IP is 1 minus the inner product, and COSINE is IP of the normalized vectors.
+ */
 export const METRICS = ['COSINE', 'IP', 'L2'] as const;
 export type Metric = (typeof METRICS)[number];
 
-/** The bytes of one number, which is little-endian. */
+/** The size of one vector component in bytes, by type. Components are little-endian. */
 export const NUMBER_BYTES = { FLOAT32: 4, FLOAT64: 8, FLOAT16: 2, BFLOAT16: 2, INT8: 1, UINT8: 1 } as const;
 export type NumberType = keyof typeof NUMBER_BYTES;
 export const NUMBER_TYPES = Object.keys(NUMBER_BYTES) as readonly NumberType[];
 
 interface NumberFormat {
   readonly View: new (buffer: ArrayBuffer, offset: number, length: number) => NumberArray;
-  /** Converts the elements of the view, if they are raw bits. */
+  /** Converts between numbers and the elements of `View`, for types whose view contains raw bits. */
   readonly codec?: { encode(number: number): number; decode(bits: number): number };
 }
 type NumberArray = Float32Array | Float64Array | Uint16Array | Int8Array | Uint8Array;
@@ -28,19 +30,19 @@ const FORMATS: Readonly<Record<NumberType, NumberFormat>> = {
 
 export const MAX_DIMENSIONS = 65536;
 
-/** Squared lengths in this range can be multiplied with each other without overflow or loss. */
+/** Squared norms in this range can be multiplied with each other without overflow or underflow. */
 const MIN_SAFE_SQUARES = 1e-120;
 const MAX_SAFE_SQUARES = 1e120;
 
 /**
- * An aligned copy of the bytes that are read. One copy fetches them from memory faster than a loop over the numbers
- * does.
+ * An aligned scratch copy of the bytes that `readVector` reads. One bulk copy fetches them from memory faster than a
+ * loop over the components does.
  */
 let copied = Buffer.allocUnsafeSlow(0);
 
 /**
- * Fills `vector` with the numbers from buf[start] on, which need not be aligned. Returns false if one of them is NaN or
- * infinite.
+ * Fills `vector` with the components that start at buf[start], which need not be aligned. Returns false if a component
+ * is NaN or infinite.
  */
 export function readVector(buf: Buffer, start: number, type: NumberType, vector: Float64Array): boolean {
   const count = vector.length;
@@ -54,7 +56,9 @@ export function readVector(buf: Buffer, start: number, type: NumberType, vector:
   return true;
 }
 
-/** Writes numbers that `roundToType` has returned to buf[start], which must be aligned for the type. */
+/**
+ * Writes `vector` to buf[start], which must be aligned for the type. The components must be results of `roundToType`.
+ */
 export function writeVector(buf: Buffer, start: number, type: NumberType, vector: Float64Array): void {
   const { View, codec } = FORMATS[type];
   const view = new View(buf.buffer as ArrayBuffer, buf.byteOffset + start, vector.length);
@@ -81,7 +85,7 @@ export function product(a: Float64Array, b: Float64Array): number {
   return sum;
 }
 
-/** Returns the greatest absolute value of the numbers, or 0 if there are none. NaN is skipped. */
+/** Returns the greatest absolute value of the components, or 0 for an empty vector. NaN is skipped. */
 export function largestMagnitude(vector: Float64Array): number {
   let largest = 0;
   for (let i = 0; i < vector.length; i++) {
@@ -95,13 +99,16 @@ function isSafe(squares: number): boolean {
   return squares > MIN_SAFE_SQUARES && squares < MAX_SAFE_SQUARES;
 }
 
-/** Returns the factor that gives a vector the length 1, or null if it is too long or too short for that. */
+/** Returns the factor that scales a vector to unit length, or null if its squared norm could overflow or underflow. */
 export function normalizingFactor(vector: Float64Array): number | null {
   const squares = product(vector, vector);
   return isSafe(squares) ? 1 / Math.sqrt(squares) : null;
 }
 
-/** Writes `vector` with length 1 to `out`, which may be the same array, and returns `out`. A zero vector stays zero. */
+/**
+ * Writes `vector`, scaled to unit length, to `out`, which may be the same array, and returns `out`. A zero vector stays
+ * zero.
+ */
 export function normalize(vector: Float64Array, out: Float64Array): Float64Array {
   const factor = normalizingFactor(vector);
   if (factor !== null) {
@@ -131,8 +138,8 @@ function cosineDistance(a: Float64Array, b: Float64Array): number {
 }
 
 /**
- * Returns the distance of two vectors of finite numbers. It is never NaN: a product whose terms overflow in both
- * directions is infinitely far. The COSINE distance of a zero vector is 1.
+ * Returns the exact distance between two vectors with finite components. The result is never NaN: if the terms of an
+ * inner product overflow in both directions, the distance is Infinity. The COSINE distance of a zero vector is 1.
  */
 export function distance(metric: Metric, a: Float64Array, b: Float64Array): number {
   if (metric === 'COSINE') return cosineDistance(a, b);

@@ -1,6 +1,7 @@
 /**
- * Gives pending rows their links, and new ones to rows that have lost many. It allocates nothing in the arena and
- * changes one link at a time, so several threads can do it side by side under a shared latch, beside searches.
+ * Inserts pending rows into HNSW graphs (Algorithm 1, INSERT, of Malkov and Yashunin), and finds new neighbors for rows
+ * that have lost many. The builder allocates nothing in the arena and changes one link at a time, with
+ * compare-and-swap. So several threads can build concurrently under a shared latch while searches run.
  */
 import { GRAPH, GROUP_ROWS, MAX_LINKS, PHASE, rowOfLink } from './graph-layout.ts';
 import { GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
@@ -10,17 +11,21 @@ import type { Pace } from './pace.ts';
 import { RowDistances } from './row-distances.ts';
 import type { VectorRows } from './vector-rows.ts';
 
-/** A row is linked again when this share of one of its lists is stale. */
+/** The repair sweep finds new neighbors for a row when this share of the links in one of its lists is stale. */
 const MAX_STALE_SHARE = 1 / 3;
-/** A full list is cut to this share, so that the next links find room. */
+/** A full neighbor list is pruned to this share of its capacity, so that the next links fit without pruning. */
 const PRUNED_SHARE = 7 / 8;
 /**
- * A row stays loose if this many of its nearest rows, or half of M, look the same after rounding. More of them would
- * fill each other's lists, so that no walk could leave them or reach them all.
+ * A row stays loose (outside the graph) if this many of its nearest neighbors, or M / 2 if that is less, are
+ * indistinguishable from it after quantization. More near-duplicates would fill each other's neighbor lists, so that a
+ * search could neither leave them nor reach all of them.
  */
 const MAX_TWINS = 8;
 const GROUPS_PER_LOOK = 1024;
-/** A graph keeps its turn for this many jobs, so its rows stay in the cache, and the others are seldom looked at. */
+/**
+ * A builder stays with one graph for this many jobs, so that the graph's rows stay in the CPU cache and the list of
+ * graphs is seldom traversed.
+ */
 const JOBS_PER_TURN = 128;
 const NANOS = { look: 2000, job: 5000 } as const;
 
@@ -29,24 +34,25 @@ type Work<Result = void> = Generator<void, Result, void>;
 const measured = { rows: new Int32Array(2 * MAX_LINKS + 1), distances: new Float64Array(2 * MAX_LINKS + 1) };
 
 /**
- * One thread's work on the graphs of one arena. It can pause every few microseconds, and keeps only links meanwhile. A
- * row that it has begun is taken, so no other thread would finish that.
+ * One thread's insertion and repair work on the graphs of one arena. The work can pause every few microseconds, and
+ * keeps only links, but no handles, across a pause. A row whose insertion has begun is marked as taken, so only this
+ * builder can finish it.
  */
 export class GraphLinker {
-  /** The backlog of all graphs when it last looked (OpenGraph.backlog). */
+  /** The sum of OpenGraph.backlog over the graphs that may be linked, when the builder last selected a graph. */
   backlog = 0;
   /** True if the graph cache contains files. New graphs are then left to the cache. The caller sets it. */
   hasSavedGraphs = false;
   private readonly rows: VectorRows;
   private readonly kernel: Kernel;
   private readonly walk = new GraphWalk();
-  /** The work on the graph with this identity, or null. It returns false if it has found nothing to do. */
+  /** The current job, on the graph with `identity`, or null. A job returns false if it found nothing to do. */
   private job: Work<boolean> | null = null;
   private identity = -1;
   private jobsLeft = 0;
-  /** The jobs that have found nothing since the last that has, because other threads had taken the rest. */
+  /** The number of consecutive jobs that found nothing to do, because other threads had taken the remaining rows. */
   private idleJobs = 0;
-  /** The link to the row that the job works on, or 0, and the bytes of that row. */
+  /** The link to the row that the job works on, or 0, and a copy of that row's bytes. */
   private subject = 0;
   private origin: Buffer | null = null;
   private graph!: OpenGraph;
@@ -58,14 +64,14 @@ export class GraphLinker {
     this.kernel = kernel;
   }
 
-  /** True while it has begun something that only it can finish. */
+  /** True while a job is in progress, which only this builder can finish. */
   get isBusy(): boolean {
     return this.job !== null;
   }
 
   /**
-   * Works until the step is over, and returns false if nothing is left that it could do. Without `beginsMore` it only
-   * finishes what it has begun. The latch must be held or shared, and no operation may be open.
+   * Works until the time slice ends. Returns false if no work is left for this builder. If `beginsMore` is false, only
+   * finishes the current job. The latch must be held or shared, and no operation may be open.
    */
   step(pace: Pace, beginsMore = true): boolean {
     this.pace = pace;
@@ -86,7 +92,7 @@ export class GraphLinker {
     return graph.get(GRAPH.phase) === PHASE.linking;
   }
 
-  /** Begins a job. Returns false if there is no graph in which it could find work. */
+  /** Starts a job. Returns false if no graph has work for this builder. */
   private begin(): boolean {
     if (!(this.jobsLeft > 0 && this.idleJobs === 0 && this.graph.backlog > 0) && !this.openNext()) return false;
     this.jobsLeft--;
@@ -94,7 +100,10 @@ export class GraphLinker {
     return true;
   }
 
-  /** Gives the turn to the next graph with a backlog. */
+  /**
+   * Selects the next graph with a backlog, round-robin. Returns false if there is none, or if the last job on each
+   * found nothing to do.
+   */
   private openNext(): boolean {
     this.jobsLeft = 0;
     const waiting = [...graphsOf(this.rows.arena)].filter((graph) => graph.backlog > 0 && this.mayLink(graph));
@@ -112,7 +121,7 @@ export class GraphLinker {
     return true;
   }
 
-  /** Returns false if the graph that has the turn is gone. */
+  /** Opens the current graph again after a pause. Returns false if the graph was deleted. */
   private reopen(): boolean {
     const graph = graphsOf(this.rows.arena).find(({ identity }) => identity === this.identity);
     if (graph === undefined) return false;
@@ -127,7 +136,10 @@ export class GraphLinker {
     this.walk.open(graph, this.space);
   }
 
-  /** The sweep comes first, because new rows find their neighbours by the links of the old ones. */
+  /**
+   * One job: repairs the next group of the sweep, or else inserts one pending row. Repairs come first, because an
+   * insertion finds its neighbors through the links of existing rows. Returns false if there was nothing to do.
+   */
   private *doSomething(): Work<boolean> {
     const swept = this.graph.takeSweptGroup();
     if (swept >= 0) {
@@ -160,7 +172,7 @@ export class GraphLinker {
     return false;
   }
 
-  /** Links a row, and gives up if it is written or removed during a pause. */
+  /** Links a row, and aborts if the row is overwritten or removed during a pause. */
   private *linkWhileWanted(row: number, isNew: boolean): Work {
     this.subject = this.graph.linkTo(row);
     this.space.load(SLOT.origin, row);
@@ -183,7 +195,8 @@ export class GraphLinker {
     if (chosen === null) return this.graph.setLoose(row);
     for (let layer = this.graph.levelOf(row); layer >= 0; layer--)
       this.dropLinks(row, layer, (link) => isNew || !this.graph.isCurrent(link));
-    // Its own lists come first, so that a walk which reaches the row can go on from there.
+    // Fills the row's own lists before adding the reverse links, so that a search that reaches the row can continue
+    // from it.
     for (const [layer, links] of chosen.entries())
       for (const link of links)
         if (!this.tryLink(this.subject, link, layer)) yield* this.prune(this.subject, link, layer);
@@ -193,7 +206,10 @@ export class GraphLinker {
     if (isNew) this.graph.setLinked(row);
   }
 
-  /** Returns the links that a row should have, by layer, or null if a new row must stay loose. */
+  /**
+   * Searches from the top layer down, and returns the selected neighbors of a row, indexed by layer. Returns null if a
+   * new row must stay loose.
+   */
   private *findNeighbours(row: number, isNew: boolean): Work<number[][] | null> {
     const { walk } = this;
     const level = this.graph.levelOf(row);
@@ -218,7 +234,7 @@ export class GraphLinker {
     );
   }
 
-  /** Returns false if the link is stale. */
+  /** Copies the target row of a link into a kernel slot. Returns false, and copies nothing, if the link is stale. */
   private load(slot: number, link: number): boolean {
     if (!this.graph.isCurrent(link)) return false;
     this.space.load(slot, rowOfLink(link));
@@ -226,9 +242,13 @@ export class GraphLinker {
   }
 
   /**
-   * Returns up to `count` neighbours of the row `own`. One that is nearer to a chosen one than to that row comes last,
-   * because a walk gets there anyway. So the links point in all directions. It is not left out: the centre of a cluster
-   * is near to all its rows, and its few lists cannot lead back to all of them.
+   * Selects up to `count` neighbors for the row `own` from candidates that are sorted by distance: the neighbor
+   * selection heuristic (Algorithm 4 of the paper) with keepPrunedConnections.
+   *
+   * A candidate that is closer to an already selected neighbor than to `own` is pruned, because a search reaches it
+   * through that neighbor; this spreads the links in all directions. Pruned candidates then fill the remaining
+   * capacity, because the center of a cluster is close to all its rows, but its own lists cannot link back to all of
+   * them.
    */
   private *choose({ links, distances }: Neighbours, count: number, own: number): Work<number[]> {
     const { space } = this;
@@ -248,7 +268,9 @@ export class GraphLinker {
   }
 
   /**
-   * Returns how many of the `kept` rows come before the first that is nearer than `distance` to the row behind them.
+   * Compares the candidate in slot SLOT.kept + `kept` with the `kept` selected neighbors in the slots before it.
+   * Returns the index of the first neighbor that is closer to the candidate than `distance`, or `kept` if there is
+   * none.
    */
   private countFarther(kept: number, distance: number): number {
     let passed = 0;
@@ -256,7 +278,10 @@ export class GraphLinker {
     return passed;
   }
 
-  /** Puts a link into a list, best in the place of a stale one. Returns false if the list is full. */
+  /**
+   * Adds the link `to` to the neighbor list of `from`, preferably in place of a stale link. Returns false if the list
+   * is full.
+   */
   private tryLink(from: number, to: number, layer: number): boolean {
     const { graph } = this;
     if (!graph.isCurrent(from)) return true;
@@ -274,7 +299,9 @@ export class GraphLinker {
     }
   }
 
-  /** Chooses anew among the links of a full list and the link `to`. */
+  /**
+   * Shrinks the full neighbor list of `from` by applying the selection heuristic to its links and the new link `to`.
+   */
   private *prune(from: number, to: number, layer: number): Work {
     const links = this.graph.linksOf(rowOfLink(from), layer);
     if (this.graph.isCurrent(to)) links.push(to);
@@ -294,7 +321,10 @@ export class GraphLinker {
     return { links: order.map((i) => links[i]), distances: order.map((i) => distances[i]) };
   }
 
-  /** A link that another thread has just put into the place of a dropped one stays. */
+  /**
+   * Clears the links for which `isDropped` returns true. Compare-and-swap preserves a link that another thread has just
+   * stored in the same position.
+   */
   private dropLinks(row: number, layer: number, isDropped: (link: number) => boolean): void {
     const { graph } = this;
     for (let at = graph.openList(row, layer), end = at + graph.listSize(layer); at < end; at++) {

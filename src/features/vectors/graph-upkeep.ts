@@ -1,4 +1,4 @@
-/** A worker's part in linking the graphs of all shards, between the commands of its clients. */
+/** Schedules a worker's HNSW insertion and repair work for all shards, between the commands of its clients. */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
@@ -12,16 +12,22 @@ import { VectorRows } from './vector-rows.ts';
 
 const CHECK_MS = 100;
 /**
- * A slice is as long as the rest of the event loop has taken since the last one, within these limits. So clients with
- * little to do wait little, and clients with much to do leave half of the time.
+ * A time slice lasts as long as the event loop has spent on other work since the last slice, clamped to these limits.
+ * So latency stays low under light load, and graph building gets half of the time under heavy load.
  */
 const SLICE_MS = { min: 0.15, max: 1 } as const;
-/** After this time without a latch it waits between its attempts. */
+/** After failing to get any latch for this long, the worker retries with a timer instead of immediately. */
 const MAX_RETRY_MS = 2;
-/** A thread takes a tenth of a second to start, and this many rows take a second or more. */
+/**
+ * One worker is requested per this many rows of backlog. Starting a thread takes a tenth of a second, and inserting
+ * this many rows takes a second or more.
+ */
 const ROWS_PER_WORKER = 4096;
 
-/** Returns the part for the graphs in one arena of each shard. `what` names their owners in the name of the task. */
+/**
+ * Returns the WorkerPart that builds the graphs in one arena of each shard. `what` names the graphs' owners in the task
+ * name.
+ */
 export function graphUpkeep(worker: WorkerThread, what: string, arenaOf: (ks: Keyspace) => Arena): WorkerPart {
   const upkeep = new GraphUpkeep(worker, worker.access.spaces.map(arenaOf));
   return {
@@ -34,7 +40,10 @@ class GraphUpkeep {
   private readonly worker: WorkerThread;
   private readonly arenas: readonly Arena[];
   private readonly linkers = new Map<number, GraphLinker>();
-  /** The shards that may have work. The first has its turn until the next check, so its rows stay in the cache. */
+  /**
+   * The shards that may have work. The worker stays with the first shard until the next check, so that its rows stay in
+   * the CPU cache.
+   */
   private shards: number[] = [];
   private checks: number;
   private isScheduled = false;
@@ -82,14 +91,15 @@ class GraphUpkeep {
     this.lastEndMs = uptimeMs();
     this.isScheduled = shards.length > 0;
     if (!this.isScheduled) return;
-    // A graph is no reason for a program to go on.
+    // Uses an unreferenced timer, because graph building must not keep an embedding program alive.
     if (host.isPrompt === true || beganMs - this.lastEntryMs > MAX_RETRY_MS) host.after(1, this.run).unref();
     else host.soon(this.run);
   };
 
   /**
-   * Works in a shard until `endMs`, or until another thread wants its latch. A closed latch is left to the thread that
-   * has closed it: that one does not register, and linkers that took turns would never let it in.
+   * Builds in a shard until `endMs`, or until another thread wants the latch. Skips a latch that is closed to sharers:
+   * the thread that closed it does not register as a waiter, so builders that share the latch alternately would starve
+   * that thread.
    */
   private step(shard: number, endMs: number): 'more' | 'done' | 'refused' {
     const { access, executor, host, start } = this.worker;

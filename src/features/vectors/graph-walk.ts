@@ -1,4 +1,7 @@
-/** Finds the rows of a graph that are nearest to the one in SLOT.origin, layer by layer and in steps. */
+/**
+ * The search in one layer of an HNSW graph (Algorithm 2, SEARCH-LAYER, of Malkov and Yashunin). It finds the ef rows
+ * nearest to the query in SLOT.origin, and can pause between steps.
+ */
 import { afterEachServer } from '../../env/module-state.ts';
 import { GROUP_ROWS, MAX_LINKS, rowOfLink } from './graph-layout.ts';
 import { SLOT } from './kernel.ts';
@@ -6,21 +9,22 @@ import type { OpenGraph } from './open-graph.ts';
 import type { Pace } from './pace.ts';
 import type { RowDistances } from './row-distances.ts';
 
-/** What a walk keeps for each row that it has met, with the room that its arrays leave. */
+/** The memory that a LayerSearch needs for each visited row, including the unused capacity of its arrays. */
 export const BYTES_PER_MET_ROW = 48;
 const MIN_PASSING_WIDTH = 8;
 const FIRST_CAPACITY = 256;
 const NANOS_PER_LIST = 300;
 
-/** Links with their distances from one row, the nearest first. */
+/** Links with their distances from one row, nearest first. */
 export interface Neighbours {
   readonly links: number[];
   readonly distances: number[];
 }
 
 /**
- * Returns the width in a layer that only leads to the next, for a walk of `width`. Between clusters the distances show
- * no way, so a walk that follows only the best row would often end in the wrong one.
+ * Returns the ef for a layer that only supplies entry points for the next layer, given the `ef` of layer 0. The paper
+ * uses 1 there, but distances give little guidance between clusters, so a greedy search would often end in the wrong
+ * cluster.
  */
 export function passingWidth(layer: number, width: number): number {
   return layer === 0 ? width : Math.max(MIN_PASSING_WIDTH, Math.ceil(width / (6 * layer)));
@@ -32,7 +36,7 @@ function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numbers): N
   return longer;
 }
 
-/** A heap of numbers by their keys, the least first. Unlike BestItems it needs no object for an item. */
+/** A binary min-heap of integers with numeric keys. Unlike TopK, it allocates no object per item. */
 class Heap {
   size = 0;
   keys = new Float64Array(FIRST_CAPACITY);
@@ -72,30 +76,40 @@ class Heap {
 }
 
 /**
- * Bit `row + 1` is set for each row that `marker` has met, and bit 0 stands for the empty link. The walks of a thread
- * share them, and take turns between their steps.
+ * The visited set of the search `bitsOwner`: bit `row + 1` is set for each visited row, and bit 0, which is always set,
+ * represents the empty link. All searches of a thread share this bit set, and `open` rebuilds it when another search
+ * has used it.
  */
 let marks = new Int32Array(0);
 let marker: GraphWalk | null = null;
 afterEachServer(() => ([marks, marker] = [new Int32Array(0), null]));
-/** The new rows of one list. */
+/** Scratch arrays for the unvisited rows of one neighbor list. */
 const fresh = {
   links: new Int32Array(2 * MAX_LINKS),
   rows: new Int32Array(2 * MAX_LINKS),
   distances: new Float64Array(2 * MAX_LINKS),
 };
 
-/** It keeps only links between steps, so the graph may change. Each step begins with `open`. */
+/**
+ * The state of one layer search. It keeps only links between steps, so the graph may change meanwhile. Each step must
+ * begin with `open`.
+ */
 export class GraphWalk {
   private graph!: OpenGraph;
   private space!: RowDistances;
   private layer = 0;
   private width = 0;
-  /** The rows that it has met in this layer. The link of one whose list it has read is negated. */
+  /**
+   * The number of rows visited in this layer. `links` and `distances` describe them; a link is negated once the row's
+   * neighbor list has been read.
+   */
   private met = 0;
   private links = new Int32Array(FIRST_CAPACITY);
   private distances = new Float64Array(FIRST_CAPACITY);
-  /** Both have indexes of met rows: those whose lists are to be read, and the best `width`, by negated distance. */
+  /**
+   * Both heaps contain indexes of visited rows. `candidates` (C in the paper) contains the rows whose neighbor lists
+   * are still to be read. `best` (W) contains the ef nearest rows, keyed by negated distance.
+   */
   private readonly unread = new Heap();
   private readonly best = new Heap();
 
@@ -114,7 +128,7 @@ export class GraphWalk {
     for (let i = 0; i < this.met; i++) mark(Math.abs(this.links[i]));
   }
 
-  /** Forgets all rows. */
+  /** Empties the visited set and both heaps. */
   clear(): void {
     if (marker === this) this.unmark();
     this.met = this.unread.size = this.best.size = 0;
@@ -126,8 +140,9 @@ export class GraphWalk {
   }
 
   /**
-   * Begins a layer, from the best rows of the one above and from its own first row. That one also leads out of a part
-   * of the graph that removals have cut off.
+   * Starts the search in a layer. The entry points are `from`, the nearest rows of the layer above. The layer's first
+   * linked row is added if `from` is empty, and always in layer 0, where it lets the search escape a component that
+   * removals have disconnected.
    */
   enter(layer: number, width: number, from: Neighbours): void {
     this.clear();
@@ -140,14 +155,17 @@ export class GraphWalk {
     this.add(this.graph.linkTo(first), this.space.between(SLOT.origin, SLOT.other));
   }
 
-  /** Lets `advance` go on in this layer until it has the best `width` rows. */
+  /** Increases ef, so that `advance` continues in this layer. Rebuilds both heaps from the visited rows. */
   widen(width: number): void {
     this.width = width;
     this.unread.size = this.best.size = 0;
     for (let i = 0; i < this.met; i++) this.offer(i);
   }
 
-  /** Reads lists until none is left that can lead to better rows. Returns false if the step ends before. */
+  /**
+   * Expands the nearest candidate until no candidate is closer than the farthest of the ef best rows. Returns false if
+   * the time slice ends first.
+   */
   advance(pace: Pace): boolean {
     const { unread, best } = this;
     while (unread.size > 0 && !(best.size === this.width && unread.keys[0] > -best.keys[0])) {
@@ -160,7 +178,7 @@ export class GraphWalk {
     return true;
   }
 
-  /** Returns the best rows. Only `widen` or `enter` may follow. */
+  /** Removes and returns the nearest rows found. Call `widen` or `enter` before the next `advance`. */
   takeBest(): Neighbours {
     const links: number[] = [];
     const distances: number[] = [];
@@ -172,14 +190,14 @@ export class GraphWalk {
     return { links: links.reverse(), distances: distances.reverse() };
   }
 
-  /** Meets the rows that a row links to, and returns how many of them are new. */
+  /** Visits the neighbors of a row, and returns how many of them were not visited before. */
   private readList(from: number): number {
     const { graph, layer } = this;
     const { links, rows, distances } = fresh;
     const start = graph.openList(from, layer);
     const { list } = graph;
     const bits = marks;
-    // Whether a row is new cannot be predicted, so this loop has no branch.
+    // Collects the unvisited links without a branch, because the CPU cannot predict whether a row was visited.
     let unmet = 0;
     for (let at = start, end = start + graph.listSize(layer); at < end; at++) {
       const link = list[at];
@@ -216,7 +234,7 @@ export class GraphWalk {
   }
 }
 
-/** Marks the row of a link, and returns false if it was marked already. */
+/** Adds the target of a link to the visited set. Returns false if the row was already visited. */
 function mark(link: number): boolean {
   const word = marks[link >>> 7];
   const bit = 1 << (link >>> 2);

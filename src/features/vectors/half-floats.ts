@@ -1,7 +1,7 @@
 /**
  * Converts between numbers and the bits of the 16-bit formats FLOAT16 (IEEE 754 binary16) and BFLOAT16 (the upper half
  * of a float32). Node.js 22 has no Float16Array. The encoders round to float32 first, as Redis does, and then to the
- * nearest value with ties to even. They return the bits of infinity on overflow, and must not get NaN.
+ * nearest value with ties to even. They return the bits of infinity on overflow, and must not be called with NaN.
  */
 
 const float32 = new Float32Array(1);
@@ -22,7 +22,7 @@ export function decodeFloat16(bits: number): number {
   return FLOAT16_UNITS[bits >> 10] * (implicitBit | (bits & 1023));
 }
 
-/** Returns the 16 bits of the nearest FLOAT16. Magnitudes from 65,520 on overflow. */
+/** Returns the 16 bits of the nearest FLOAT16. Magnitudes of 65,520 or more overflow to infinity. */
 export function encodeFloat16(number: number): number {
   float32[0] = number;
   const exponent = Math.max(((float32Bits[0] >>> 23) & 255) - 127, FLOAT16_MIN_EXPONENT);

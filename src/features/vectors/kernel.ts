@@ -1,6 +1,6 @@
 /**
- * Multiplies rounded rows with a rounded query. WebAssembly cannot address an arena, so each thread has one small
- * memory, and copies rows into it.
+ * Computes inner products of quantized rows with a quantized query, using WebAssembly SIMD. WebAssembly cannot address
+ * an arena, so each thread has one small WebAssembly memory and copies rows into it.
  *
  *   memory   | two queries of int16 | products f64 | rows of a scan | slots for single rows (row-distances.ts) |
  */
@@ -8,7 +8,7 @@ import { MAX_DIMENSIONS } from './distances.ts';
 import { MAX_LINKS } from './graph-layout.ts';
 import { KIND, KIND_MASK, MAX_ROW_CODE, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 
-/** kernel.wat, assembled. After a change of that file, the failing test prints the new text. */
+/** The assembled kernel.wat. After that file changes, a test fails and prints the new value. */
 export const KERNEL_BASE64 =
   'AGFzbQEAAAABEAJgBX9/f39/AGADf39/AX8CEgEGa2VybmVsBm1lbW9yeQIAAQMEAwABAAcWAgdwcm9kdWN0AAEIbXVsdGlwbHkAAgqVBQPO' +
   'AgIDewF/IAAgA2ohCANAIAL9AAQAIQcgBSAA/QEDGCAH/boB/a4BIQUgBiAB/QEDGCAH/boB/a4BIQYgAv0ABBAhByAFIAD9AQMgIAf9ugH9' +
@@ -21,7 +21,10 @@ export const KERNEL_BASE64 =
   'AUsEQCAFIAAgAmooAgBBA3FGBEBBAiEGCwsgBQRAIAAgACAGQQFrIAJsaiAFQQFrIANBAXRsIAMgBBAACyAAIAYgAmxqIQAgBCAGQQN0aiEE' +
   'IAEgBmsiAQ0ACws=';
 
-/** The kernel takes this many numbers at a time. It reads past the end of a row, where the query has zeros. */
+/**
+ * The kernel processes this many codes per iteration. It reads past the end of a row, where the query is padded with
+ * zeros.
+ */
 const STRIDE = 32;
 const MAX_ROWS = rowsPerBlockFor(1);
 const PRODUCTS_AT = 2 * MAX_DIMENSIONS * 2;
@@ -29,50 +32,59 @@ const ROWS_AT = PRODUCTS_AT + Math.ceil((MAX_ROWS + 1) / 8) * 64;
 const PAGE_BYTES = 65536;
 export const SLOTS_AT = Math.ceil((ROWS_AT + rowBytesFor(MAX_DIMENSIONS) + STRIDE) / PAGE_BYTES) * PAGE_BYTES;
 const SLOTS_BYTES = 2 * 2 ** 20;
-/** `origin` has the vector whose neighbours are wanted. The slots from `kept` on are for a list of links. */
+/**
+ * Slot numbers. `origin` contains the vector whose neighbors are searched. The slots from `kept` upward contain the
+ * rows of one neighbor list.
+ */
 export const SLOT = { centre: 0, origin: 1, other: 2, kept: 3 } as const;
 const PAGES = (SLOTS_AT + SLOTS_BYTES) / PAGE_BYTES;
 
 type Multiply = (row: number, rows: number, rowBytes: number, count: number, out: number) => void;
 type Product = (a: number, b: number, count: number) => number;
 
-/** The part of WebAssembly that is used here. With `--jitless` Node.js has none. */
+/** The subset of the WebAssembly API that the kernel uses. With `--jitless`, Node.js provides no WebAssembly. */
 export interface WebAssemblyApi {
   Memory: new (pages: { initial: number; maximum: number }) => { buffer: ArrayBuffer };
   Module: new (bytes: Uint8Array) => object;
   Instance: new (module: object, imports: object) => { exports: { multiply: Multiply; product: Product } };
 }
 
-/** Returns the number of codes in a query, which is filled up with zeros. */
+/** Returns the number of codes in a query: `dimensions`, padded with zeros to a multiple of STRIDE. */
 export function queryCodesFor(dimensions: number): number {
   return Math.ceil(dimensions / STRIDE) * STRIDE;
 }
 
-/** Returns the greatest code of a query with which no sum of the kernel overflows. */
+/** Returns the greatest magnitude of a query code for which no int32 accumulator of the kernel overflows. */
 export function maxQueryCodeFor(dimensions: number): number {
   return Math.min(0x7fff, Math.floor(0x7fffffff / ((MAX_ROW_CODE + 1) * (queryCodesFor(dimensions) / 4))));
 }
 
-/** Returns the greatest M whose lists fit into the slots. It is 14 for the longest vectors. */
+/** Returns the greatest M for which the rows of a neighbor list fit into the slots. It is 14 for MAX_DIMENSIONS. */
 export function maxLinksFor(dimensions: number): number {
   return Math.min(MAX_LINKS, (Math.floor(SLOTS_BYTES / rowBytesFor(dimensions)) - SLOT.kept) >> 1);
 }
 
-/** Falls back to JavaScript if WebAssembly cannot be used. Each `multiply` overwrites `products` and `rows`. */
+/**
+ * One instance of the kernel with its memory. Falls back to JavaScript if WebAssembly is unavailable. Each `multiply`
+ * overwrites `products` and `rows`.
+ */
 export class Kernel {
-  /** Says why the slower JavaScript loop is used, or is null if WebAssembly is. */
+  /** The reason why the slower JavaScript fallback is used, or null if WebAssembly is used. */
   readonly fallbackReason: string | null = null;
-  /** The results of `multiply`, one per row. Those of empty rows mean nothing. */
+  /** The results of `multiply`, one per row. The results for empty rows are undefined. */
   readonly products: Float64Array;
-  /** The copy of the rows that `multiply` has made. It is in the processor's cache, unlike the rows in the arena. */
+  /** The rows that the last `multiply` copied. The copy is in the CPU cache, unlike the rows in the arena. */
   readonly rows: { i32: Int32Array; f32: Float32Array; f64: Float64Array };
-  /** These five show the whole memory. */
+  /** Five views of the kernel's whole memory. */
   readonly bytes: Buffer;
   readonly i64: BigInt64Array;
   readonly i32: Int32Array;
   readonly f32: Float32Array;
   readonly f64: Float64Array;
-  /** Returns the product of the first `count` codes, a multiple of 8, of the rows at two addresses of the memory. */
+  /**
+   * Returns the inner product of the first `count` codes of the rows at two byte addresses in the kernel's memory.
+   * `count` must be a multiple of 8.
+   */
   readonly product: Product;
   private readonly queries: Int16Array;
   private readonly run: Multiply;
@@ -82,8 +94,8 @@ export class Kernel {
     let buffer: ArrayBuffer;
     try {
       if (api === undefined) throw new Error('this process has no WebAssembly');
-      // A memory reserves gigabytes of address space, which fails under `ulimit -v`. A module fails on a processor
-      // without SIMD.
+      // A WebAssembly.Memory reserves gigabytes of address space, which fails under `ulimit -v`. Compiling the module
+      // fails on a CPU without SIMD.
       const memory = new api.Memory({ initial: PAGES, maximum: PAGES });
       const module = new api.Module(Buffer.from(KERNEL_BASE64, 'base64'));
       const { exports } = new api.Instance(module, { kernel: { memory } });
@@ -110,13 +122,16 @@ export class Kernel {
     this.products = new Float64Array(buffer, PRODUCTS_AT, MAX_ROWS);
   }
 
-  /** Sets the codes of the query for plain rows, followed by those for centred rows. */
+  /**
+   * Sets the query for `multiply`. `codes` contains the query's codes for plain rows, followed by its codes for
+   * centered rows.
+   */
   setQueries(codes: Int16Array): void {
     this.queries.set(codes);
     this.count = codes.length / 2;
   }
 
-  /** Fills `products` for one or more rows of one block, which begin at buf[start]. */
+  /** Fills `products` for one or more consecutive rows of one block, starting at buf[start]. */
   multiply(buf: Buffer, start: number, rows: number, rowBytes: number): void {
     buf.copy(this.bytes, ROWS_AT, start, start + rows * rowBytes);
     this.run(ROWS_AT, rows, rowBytes, this.count, PRODUCTS_AT);
@@ -132,7 +147,7 @@ function productInJavaScript(buffer: ArrayBuffer): Product {
   };
 }
 
-/** Returns a function that does the same as `multiply` in kernel.wat. */
+/** Returns the JavaScript equivalent of `multiply` in kernel.wat. */
 function multiplyInJavaScript(buffer: ArrayBuffer): Multiply {
   const codes = new Int8Array(buffer);
   const queries = new Int16Array(buffer);

@@ -1,20 +1,18 @@
-/** The best k of the hits that a scan finds. */
+/** Collects the k nearest hits of a search. */
 import { BestItems } from './best-items.ts';
 
 export interface Hit {
   readonly distance: number;
 }
 
-/** Keeps the `count` nearest hits. Its memory grows with the hits, not with `count`. */
+/** Keeps the `count` nearest hits. Its memory grows with the number of hits, not with `count`. */
 export class Nearest<T extends Hit> {
-  /** No hit with a greater distance can be among the best. A ScanVisitor passes it on. */
+  /** No hit with a greater distance can enter the result. Use it as ScanVisitor.limit. */
   limit: number;
   private readonly count: number;
   private readonly best: BestItems<T>;
 
-  /**
-   * `breakTie` orders hits of equal distance, like the argument of `sort`. Hits beyond `maxDistance` are never kept.
-   */
+  /** `breakTie` is a comparator for hits of equal distance. Hits farther than `maxDistance` are never kept. */
   constructor(count: number, breakTie: (a: T, b: T) => number, maxDistance = Number.POSITIVE_INFINITY) {
     this.count = count;
     this.best = new BestItems(count, (a, b) => {
@@ -29,8 +27,8 @@ export class Nearest<T extends Hit> {
   }
 
   /**
-   * Offers a hit. Returns the hit that has no place now, which is this one or the farthest so far, or null if all have
-   * one.
+   * Offers a hit. Returns the hit that was rejected or evicted, which is `hit` itself or the farthest hit so far, or
+   * null if all hits were kept.
    */
   add(hit: T): T | null {
     const { best } = this;
@@ -41,8 +39,7 @@ export class Nearest<T extends Hit> {
   }
 
   /**
-   * Removes the farthest hit and returns it. With this, many hits can be sorted in steps; no hit may be added
-   * afterwards.
+   * Removes and returns the farthest hit. Repeated calls sort many hits incrementally. No hit may be added afterwards.
    */
   takeFarthest(): T | undefined {
     return this.best.size === 0 ? undefined : this.best.takeLast();

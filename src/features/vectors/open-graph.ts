@@ -1,6 +1,6 @@
 /**
- * A graph during one step (graph-layout.ts). The latch may be shared, so other threads can change links and take rows
- * meanwhile. Nothing else changes: no row comes or goes, and no block moves.
+ * A view of a graph (graph-layout.ts) during one latch acquisition. The latch may be shared, so other threads can
+ * change links and take pending rows meanwhile. Nothing else changes: no row is added or removed, and no block moves.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -30,18 +30,21 @@ export function* graphsOf(arena: Arena): Generator<OpenGraph> {
   }
 }
 
-/** It must not be used after the latch is released. */
+/** Accessor for one graph. It caches addresses, so it must not be used after the latch is released. */
 export class OpenGraph {
   readonly links: number;
   readonly groups: number;
-  /** The words of the list that `openList` has found. */
+  /** The arena segment that contains the neighbor list of the last `openList` call. */
   list: Int32Array;
   private readonly arena: Arena;
   private readonly own: Int32Array;
   private readonly ownAt: number;
   private readonly directory: Int32Array;
   private readonly directoryAt: number;
-  /** The segment of the block GRAPH.restored, the start of its words for the rows, and the number of those words. */
+  /**
+   * The arena segment of the block GRAPH.restored, the index of its first per-row word, and the number of per-row
+   * words.
+   */
   private readonly restored: Int32Array;
   private readonly restoredAt: number;
   private readonly restoredRows: number;
@@ -69,7 +72,7 @@ export class OpenGraph {
     return this.own[this.ownAt + word];
   }
 
-  /** A number that no other graph of the process has. */
+  /** A number that is unique among all graphs of the process. */
   get identity(): number {
     return this.get(GRAPH.thread) * 2 ** 32 + (this.get(GRAPH.serial) >>> 0);
   }
@@ -78,7 +81,7 @@ export class OpenGraph {
     return this.get(GRAPH.rows) - this.get(GRAPH.pending);
   }
 
-  /** About the number of rows that wait for links, or for a look at those they have. It is 0 if nothing is to do. */
+  /** The approximate number of rows that await insertion or the repair sweep. It is 0 if there is no work. */
   get backlog(): number {
     const unswept = Math.min(this.linked, Math.max(0, this.get(GRAPH.sweepLeft)) * GROUP_ROWS);
     return this.get(GRAPH.pending) - this.get(GRAPH.loose) + unswept;
@@ -109,7 +112,7 @@ export class OpenGraph {
     return this.directoryAt + (row >> GROUP_SHIFT) * GROUP_WORDS;
   }
 
-  /** Returns the link to a row as it is now, or 0 if the row is absent. */
+  /** Returns a link to the current generation of a row, or 0 if the row is absent. */
   linkTo(row: number): number {
     const at = this.entryOf(row);
     const place = row & (GROUP_ROWS - 1);
@@ -117,12 +120,15 @@ export class OpenGraph {
     return ((row + 1) << 2) | ((this.directory[at + GROUP.generations] >> (2 * place)) & 3);
   }
 
-  /** Returns false if a link other than 0 is stale. */
+  /** Returns true if a nonzero link is not stale: its row is present and still has the link's generation. */
   isCurrent(link: number): boolean {
     return this.linkTo(rowOfLink(link)) === link;
   }
 
-  /** The atomic load comes before the reads of the links that the row has got (rule "plain accesses keep no order"). */
+  /**
+   * Returns the bit mask of the linked rows of a group. The load is atomic so that it is ordered before later reads of
+   * those rows' neighbor lists (rule "plain accesses keep no order").
+   */
   private linkedIn(group: number): number {
     const at = this.directoryAt + group * GROUP_WORDS;
     const present = this.directory[at + GROUP.present] & ALL_ROWS;
@@ -134,7 +140,7 @@ export class OpenGraph {
     return group < this.groups && ((this.linkedIn(group) >> (row & (GROUP_ROWS - 1))) & 1) !== 0;
   }
 
-  /** Returns the first linked row of a layer, or -1. */
+  /** Returns the first linked row of a layer, which serves as the layer's entry point, or -1. */
   firstLinked(layer: number): number {
     if (layer === 0) {
       for (let group = 0; group < this.groups; group++) {
@@ -155,14 +161,14 @@ export class OpenGraph {
     return -1;
   }
 
-  /** Returns the highest layer that has a linked row, or -1. */
+  /** Returns the highest layer that contains a linked row, or -1. */
   topLayer(): number {
     let layer = this.linked === 0 ? -1 : MAX_LEVEL;
     while (layer >= 0 && this.firstLinked(layer) < 0) layer--;
     return layer;
   }
 
-  /** Returns the first row from `row` on that is pending, or with `isPending` false the first that is not, or `end`. */
+  /** Returns the first row in [row, end) whose pending state equals `isPending`, or `end` if there is none. */
   nextRow(row: number, end: number, isPending: boolean): number {
     const flip = isPending ? 0 : ALL_ROWS;
     for (; row < end; row = (row | (GROUP_ROWS - 1)) + 1) {
@@ -172,14 +178,17 @@ export class OpenGraph {
     return end;
   }
 
-  // ---- lists
+  // ---- neighbor lists
 
-  /** Returns the number of places in a list. Any of them may be 0. */
+  /** Returns the capacity of a neighbor list in a layer. Any position in a list may be 0 (unused). */
   listSize(layer: number): number {
     return layer === 0 ? 2 * this.links : this.links;
   }
 
-  /** Sets `list`, and returns where the links of a present row begin in it. The row must be in that layer. */
+  /**
+   * Sets `list`, and returns the index in `list` at which the row's neighbor list starts. The row must be present and
+   * belong to that layer.
+   */
   openList(row: number, layer: number): number {
     if (layer > 0 && this.restoredWordOf(row) !== 0) {
       const index = (this.restoredWordOf(row) >>> LEVEL_BITS) - 1 + layer - 1;
@@ -202,9 +211,9 @@ export class OpenGraph {
     return links;
   }
 
-  // ---- the work of the threads that link
+  // ---- operations of the builders
 
-  /** Takes a pending row of a group that no other thread has. Returns it, or -1. */
+  /** Atomically claims a pending row of a group that no other thread has taken. Returns the row, or -1. */
   takeRowIn(group: number): number {
     const at = this.directoryAt + group * GROUP_WORDS + GROUP.pending;
     for (;;) {
@@ -217,21 +226,24 @@ export class OpenGraph {
     }
   }
 
-  /** Returns true if a row is taken, and neither linked nor loose yet. */
+  /** Returns true if a builder has taken a row, and the row is neither linked nor loose yet. */
   isTaken(row: number): boolean {
     const at = this.entryOf(row);
     const taken = this.directory[at + GROUP.pending] & ~this.directory[at + GROUP.present];
     return ((taken >>> GROUP_ROWS) & (1 << (row & (GROUP_ROWS - 1)))) !== 0;
   }
 
-  /** Marks a row as linked, after a linker has taken and linked it, or after its lists were restored. */
+  /** Marks a row as linked, after a builder has inserted it or the graph cache has restored its lists. */
   setLinked(row: number): void {
     if (!this.endPending(row)) return;
     Atomics.sub(this.own, this.ownAt + GRAPH.pending, 1);
     Atomics.add(this.own, this.ownAt + GRAPH.changes, 1);
   }
 
-  /** Makes a taken row the only linked one. Returns false if there is another, to which it must link. */
+  /**
+   * Marks a taken row as the first linked row of an empty graph. Returns false if another row is already linked; the
+   * caller must then insert the row normally.
+   */
   setFirst(row: number): boolean {
     const rows = this.get(GRAPH.rows);
     if (Atomics.compareExchange(this.own, this.ownAt + GRAPH.pending, rows, rows - 1) !== rows) return false;
@@ -239,20 +251,23 @@ export class OpenGraph {
     return true;
   }
 
-  /** Returns false if another thread was faster. Two have one row if its generation has come round meanwhile. */
+  /**
+   * Clears the pending and taken bits of a row. Returns false if another thread cleared them first. Two threads can
+   * work on the same row if its generation wrapped around while one of them paused.
+   */
   private endPending(row: number): boolean {
     const bit = 1 << (row & (GROUP_ROWS - 1));
     return (Atomics.and(this.directory, this.entryOf(row) + GROUP.pending, ~(bit | (bit << GROUP_ROWS))) & bit) !== 0;
   }
 
-  /** Leaves a taken row to the scans, until it is written again. */
+  /** Marks a taken row as loose: it stays out of the graph, and searches scan it, until it is written again. */
   setLoose(row: number): void {
     const bit = 1 << (GROUP_ROWS + (row & (GROUP_ROWS - 1)));
     if ((Atomics.or(this.directory, this.entryOf(row) + GROUP.present, bit) & bit) === 0)
       Atomics.add(this.own, this.ownAt + GRAPH.loose, 1);
   }
 
-  /** Returns the next group of the sweep, or -1 if there is none. */
+  /** Claims the next group of the repair sweep. Returns -1 if no group is left. */
   takeSweptGroup(): number {
     if (this.get(GRAPH.sweepLeft) <= 0 || Atomics.sub(this.own, this.ownAt + GRAPH.sweepLeft, 1) <= 0) return -1;
     return (Atomics.add(this.own, this.ownAt + GRAPH.sweepCursor, 1) >>> 0) % this.groups;

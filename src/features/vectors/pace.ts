@@ -1,20 +1,22 @@
-/** Says when a step under a latch must end. */
+/** Decides when a step of work under a latch must end. */
 
 const NANOS_PER_QUESTION = 2000;
 
-/** The time that is left of one step, by estimates that read no clock. */
+/** The remaining time of one step. It is tracked by the callers' estimates of their work, without reading a clock. */
 export class Pace {
   private nanosLeft: number;
   private unaskedNanos = 0;
   private readonly mustEnd: (() => boolean) | null;
 
-  /** `micros` may be Infinity. `mustEnd` can end the step earlier, and is asked every few microseconds. */
+  /**
+   * `micros` may be Infinity. `mustEnd` is polled every few microseconds, and ends the slice early by returning true.
+   */
   constructor(micros: number, mustEnd: (() => boolean) | null = null) {
     this.nanosLeft = micros * 1000;
     this.mustEnd = mustEnd;
   }
 
-  /** Counts work that is done, and returns true if the step must end now. */
+  /** Charges `nanos` of completed work, and returns true if the step must end now. */
   isOver(nanos: number): boolean {
     this.nanosLeft -= nanos;
     this.unaskedNanos += nanos;

@@ -1,27 +1,27 @@
-/** Rounds a vector to small integers, and measures what that loses. */
+/** Scalar quantization: converts a vector to small integers (codes), and measures the quantization error. */
 
 /**
- * A vector with a greater squared length is not rounded, because its scale and error might not fit a float32. Scans
- * then use its true distance.
+ * A vector with a greater squared norm is not quantized, because its scale and error might not fit a float32. Scans
+ * then use its exact distance.
  */
 export const MAX_ROUNDED_SQUARES = 1e60;
 
 export interface Rounding {
-  /** The vector is about `scale` times the codes. The scale is a float32. */
+  /** The vector is approximately `scale` times the codes. The scale is a float32. */
   readonly scale: number;
-  /** The length of the difference. */
+  /** The Euclidean norm of the difference between the vector and its approximation. */
   readonly error: number;
 }
 
-/** Below this, a float32 loses digits. */
+/** The smallest normal float32. Smaller values lose precision. */
 const MIN_SCALE = 2 ** -126;
 
 /** Adding and subtracting this number rounds to an integer, faster than Math.floor does. */
 const ROUNDER = 1.5 * 2 ** 52;
 
 /**
- * Writes `stretch` times the vector as integers from -maxCode to maxCode into `codes`. `largest` is the largest
- * magnitude in that product.
+ * Quantizes `stretch` × `vector` to integers from -maxCode to maxCode, and writes them to `codes`. `largest` must be
+ * the largest magnitude in `stretch` × `vector`.
  */
 export function round(
   vector: Float64Array,
@@ -49,8 +49,9 @@ export function roundedUp(length: number): number {
 }
 
 /**
- * Writes `factor` times `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass
- * is a tenth of the time of indexing.
+ * Writes `factor` × `point` - `centre` to `centred`. Returns the squared norm and the largest magnitude before (plain)
+ * and after (centred) the subtraction, and the inner product of the difference with `centre`. One loop computes
+ * everything, because each pass costs a tenth of the indexing time.
  */
 export function subtract(point: Float64Array, factor: number, centre: Float32Array, centred: Float64Array) {
   let centreProduct = 0;

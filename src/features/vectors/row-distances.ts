@@ -1,9 +1,10 @@
 /**
- * Estimates the distances between rows, from copies in the *slots* of the kernel. They only lead the way in a graph.
+ * Estimates distances between quantized rows, from copies in the *slots* of the kernel's memory. The estimates only
+ * guide graph construction and traversal, and never appear in results.
  *
- * A row stands for k × c + r, where c is the centre and k is 1 for a centred row, else 0. For L2 and COSINE the
- * estimate is the squared distance of the rounded vectors, and for IP their negated product. The first is better for
- * near vectors, because its error shrinks with their distance.
+ * A row represents k × c + r, where c is the table's center and k is 1 for a centered row, otherwise 0. For L2 and
+ * COSINE the estimate is the squared Euclidean distance of the quantized vectors, and for IP their negated inner
+ * product. The Euclidean form is more accurate for close vectors, because its error shrinks with their distance.
  */
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Kernel, SLOT, SLOTS_AT } from './kernel.ts';
@@ -21,11 +22,14 @@ import { roundRow } from './row-writer.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 const LINE_WORDS = 16;
-/** `Buffer.copy` takes 40 ns to begin, in which a loop copies about this much. */
+/** Rows up to this size are copied by a loop, which finishes within the 40 ns call overhead of `Buffer.copy`. */
 const MAX_LOOPED_BYTES = 416;
 const NANOS = { row: 70, code: 0.25, codeInJavaScript: 1.5 } as const;
 
-/** V8 turns this loop into plain moves, without a BigInt. Doubles would not keep the bits of a NaN in every engine. */
+/**
+ * Copies 64-bit words. V8 compiles this loop to plain moves, without allocating BigInts. A Float64Array would not
+ * preserve the bits of a NaN in every engine.
+ */
 function copyWords(from: BigInt64Array, start: number, to: BigInt64Array, at: number, count: number): void {
   const end = start + count;
   for (; start + 4 <= end; start += 4, at += 4) {
@@ -37,11 +41,17 @@ function copyWords(from: BigInt64Array, start: number, to: BigInt64Array, at: nu
   while (start < end) to[at++] = from[start++];
 }
 
-/** Serves one table. Each step begins with `open`, and finds the slots empty, because all work shares them. */
+/**
+ * Computes distances within one table. Each step must begin with `open` and load its slots again, because all work of a
+ * thread shares the slots.
+ */
 export class RowDistances {
-  /** About the time of a load and a distance. */
+  /** The estimated nanoseconds for loading one row and computing one distance. */
   readonly nanos: number;
-  /** The sum of the words that were only read to fetch them, so that the compiler keeps those reads. */
+  /**
+   * Depends on the words that `measure` reads only for prefetching, so that the compiler does not eliminate those
+   * reads.
+   */
   fetched = 0;
   private readonly kernel: Kernel;
   private readonly rows: VectorRows;
@@ -52,7 +62,7 @@ export class RowDistances {
   private root = 0;
   private blocks: Int32Array;
   private blocksAt = 0;
-  /** The centre as a plain row, once it was needed. A table with centred rows never changes it. */
+  /** The center, quantized as a plain row on first use. The center of a table with centered rows never changes. */
   private centre: Buffer | null = null;
   private hasCentre = false;
 
@@ -102,11 +112,15 @@ export class RowDistances {
     return Buffer.from(this.kernel.bytes.subarray(this.startOf(slot), this.startOf(slot + 1)));
   }
 
-  /** Writes the distances of the first `count` of `rows`, which are present, from the row in a slot. */
+  /**
+   * Writes to `distances` the distance from the row in `slot` to each of the first `count` of `rows`, which must be
+   * present. Overwrites SLOT.other.
+   */
   measure(slot: number, rows: Int32Array, count: number, distances: Float64Array): void {
     const { rowBytes, rowsPerBlock, blocks, blocksAt } = this;
     const segments = this.rows.arena.i32;
-    // This short loop lets the processor fetch many rows at once. The copies would wait for one after the other.
+    // Prefetches by reading one word per cache line, so that the CPU loads many rows in parallel. Otherwise each copy
+    // would wait for its own cache misses.
     let fetched = 0;
     for (let i = 0; i < count; i++) {
       const index = (rows[i] / rowsPerBlock) | 0;
@@ -125,34 +139,37 @@ export class RowDistances {
     }
   }
 
-  /** Returns the estimate for the rows in two slots. */
+  /** Returns the estimated distance between the rows in two slots. */
   between(a: number, b: number): number {
     return this.isProduct
       ? -this.product(this.startOf(a), this.startOf(b))
       : this.squares(this.startOf(a), this.startOf(b));
   }
 
-  /** Returns true if the rounding of two rows hides how far they are apart. */
+  /** Returns true if the distance between the rows in two slots is within their quantization errors. */
   areTwins(a: number, b: number): boolean {
     const { f32 } = this.kernel;
     const errors = f32[(this.startOf(a) + ROW.error) >> 2] + f32[(this.startOf(b) + ROW.error) >> 2];
     return this.squares(this.startOf(a), this.startOf(b)) <= errors * errors;
   }
 
-  /** Returns false if the estimates say nothing of a row: it is too long to be rounded, or has no direction. */
+  /**
+   * Returns false if distance estimates are meaningless for the row in a slot: its norm is too large for quantization,
+   * or it is a zero vector under COSINE.
+   */
   isMeasurable(slot: number): boolean {
     const at = this.startOf(slot);
     const isZero = this.kernel.i32[(at + ROW.kind) >> 2] === KIND.plain;
     return Number.isFinite(this.kernel.f32[(at + ROW.error) >> 2]) && !(this.isCosine && isZero);
   }
 
-  // The methods below take the addresses of slots.
+  // The methods below take byte addresses of slots, not slot numbers.
 
   private isCentred(at: number): boolean {
     return (this.kernel.i32[(at + ROW.kind) >> 2] & KIND_MASK) === KIND.centred;
   }
 
-  /** Returns r·r of two rows. */
+  /** Returns the inner product of the quantized parts (r) of two rows, without the center. */
   private ownProduct(a: number, b: number): number {
     const { f32 } = this.kernel;
     const codes = this.rowBytes - ROW.codes - FINGERPRINT_BYTES;

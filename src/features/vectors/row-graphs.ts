@@ -1,6 +1,6 @@
 /**
- * What writes do to the graphs of one arena (graph-layout.ts): they make room for rows, and note which ones need links.
- * The links come later (graph-linker.ts). The shard's latch must be held.
+ * The effects of writes on the graphs of one arena (graph-layout.ts): a write allocates the neighbor lists of a row and
+ * marks the row as pending. HnswBuilder inserts the row later. The shard's latch must be held.
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -25,15 +25,20 @@ import {
   rowInLayer,
 } from './graph-layout.ts';
 
-/** A sweep looks for rows that have lost many links when one row in this many is gone. */
+/**
+ * A repair sweep, which looks for rows with many stale links, starts when one in this many linked rows was removed or
+ * replaced.
+ */
 const ROWS_PER_LOSS = 8;
-/** The lower bit of each generation in a word. */
+/** A mask of the lower bit of each 2-bit generation in a word. */
 const LOW_BITS = 0x55555555;
 
 /** The number of graphs that this thread has created. */
 let serial = 0;
 
-/** Names graphs by the handles of their blocks, which never move. */
+/**
+ * Operates on graphs, which are identified by the handles of their blocks. Defragmentation never moves those blocks.
+ */
 export class RowGraphs {
   private readonly arena: Arena;
 
@@ -41,7 +46,10 @@ export class RowGraphs {
     this.arena = arena;
   }
 
-  /** Returns the most bytes that `put` allocates for a row. Graph 0 includes the creation, with the rows before. */
+  /**
+   * Returns an upper bound for the bytes that `put` allocates for a row. With graph 0 the result includes creating the
+   * graph and adding all earlier rows.
+   */
   growthBytes(graph: number, links: number, row: number): number {
     const group = row >> GROUP_SHIFT;
     const directory = graph !== 0 && group < this.directorySlots(graph) ? 0 : directoryBytesFor(group);
@@ -49,7 +57,7 @@ export class RowGraphs {
     return GRAPH_BYTES + directory + groups * groupBytesFor(links, MAX_LEVEL);
   }
 
-  /** Creates an empty graph over a table. Its directory has room for `row`. */
+  /** Creates an empty graph over a table, and adds it to the arena's list. The directory is large enough for `row`. */
   create(table: number, { links, effort }: GraphOptions, row: number): number {
     const { arena } = this;
     const graph = arena.allocateZeroed(GRAPH_BYTES);
@@ -65,12 +73,12 @@ export class RowGraphs {
     return graph;
   }
 
-  /** Sets the effort for the rows that are linked from now on. */
+  /** Sets efConstruction for future insertions. The value is clamped to the range from M to MAX_EF_CONSTRUCTION. */
   setEffort(graph: number, effort: number): void {
     this.setWord(graph, GRAPH.effort, Math.min(MAX_EFFORT, Math.max(effort, this.word(graph, GRAPH.links))));
   }
 
-  /** Notes that a row has got a vector, or another one. */
+  /** Records that a row was added or overwritten: advances its generation and marks it as pending. */
   put(graph: number, row: number): void {
     const group = row >> GROUP_SHIFT;
     if (group >= this.directorySlots(graph)) this.growDirectory(graph, group);
@@ -91,7 +99,7 @@ export class RowGraphs {
     this.add(graph, GRAPH.pending, 1);
   }
 
-  /** Notes that a row is removed. Allocates nothing. */
+  /** Records that a row was removed, and frees the lists of its group if the group is now empty. Allocates nothing. */
   delete(graph: number, row: number): void {
     const group = row >> GROUP_SHIFT;
     this.forget(graph, row);
@@ -100,8 +108,8 @@ export class RowGraphs {
   }
 
   /**
-   * Allocates the block GRAPH.restored with `words` words, and copies `head` to its start. Returns false if there is no
-   * memory. A graph does not know its key, so the block counts for no key and no memory rule.
+   * Allocates the block GRAPH.restored with `words` words, and copies `head` to its start. Returns false if memory is
+   * exhausted. A graph stores no reference to its key, so the block is not charged to any key or memory rule.
    */
   addRestoredBlock(graph: number, head: Int32Array, words: number): boolean {
     const { arena } = this;
@@ -128,7 +136,7 @@ export class RowGraphs {
     return GRAPH_BYTES + arena.blockBytes(this.word(graph, GRAPH.directory)) + groupBytes;
   }
 
-  /** Frees up to `budget` groups of a graph that is no longer used. Returns false when all of it is freed. */
+  /** Frees up to `budget` groups of a graph that is no longer used. Returns false when the whole graph is freed. */
   releaseStep(graph: number, budget: number): boolean {
     const directory = this.word(graph, GRAPH.directory);
     this.unlist(graph);
@@ -148,7 +156,7 @@ export class RowGraphs {
     return false;
   }
 
-  /** Tells a graph where its table is now. */
+  /** Updates the graph's reference to its table after defragmentation has moved the table's root. */
   setTable(graph: number, table: number): void {
     if (this.word(graph, GRAPH.table) !== table) this.setWord(graph, GRAPH.table, table);
   }
@@ -164,7 +172,10 @@ export class RowGraphs {
     });
   }
 
-  /** Hides a graph that is no longer used from the threads that link. It may be repeated. */
+  /**
+   * Removes a graph that is no longer used from the arena's list, which hides it from builders and the graph cache.
+   * Idempotent.
+   */
   unlist(graph: number): void {
     if (this.word(graph, GRAPH.table) === 0) return;
     const [next, previous] = [this.word(graph, GRAPH.next), this.word(graph, GRAPH.previous)];
@@ -174,7 +185,7 @@ export class RowGraphs {
     this.setWord(graph, GRAPH.table, 0);
   }
 
-  /** Takes a row out of the masks and the counts, if it is there. */
+  /** Removes a row from the bit masks and the counters, if the row is present. */
   private forget(graph: number, row: number): void {
     const directory = this.word(graph, GRAPH.directory);
     const at = (row >> GROUP_SHIFT) * GROUP_WORDS;
@@ -191,8 +202,8 @@ export class RowGraphs {
   }
 
   /**
-   * Records that `count` linked rows are gone. The links that lead to a row are not known, so the repair sweep begins
-   * only when enough rows are gone to justify its cost.
+   * Records that `count` linked rows were removed or replaced. Incoming links are not indexed, so a repair must sweep
+   * the whole graph, and starts only when enough rows are lost to justify that cost.
    */
   countLosses(graph: number, count: number): void {
     this.add(graph, GRAPH.changes, count);
@@ -210,7 +221,10 @@ export class RowGraphs {
     this.setWord(graph, GRAPH.lost, 0);
   }
 
-  /** Makes all rows pending. A graph that has lost most of its rows falls apart, and cannot lead its own repair. */
+  /**
+   * Makes all rows pending, so that the graph is rebuilt. A graph that has lost most of its rows is disconnected, so a
+   * repair could not find neighbors by searching it.
+   */
   private restart(graph: number): void {
     const directory = this.word(graph, GRAPH.directory);
     const words = this.arena.i32[directory >>> SEGMENT_SHIFT];
@@ -237,7 +251,7 @@ export class RowGraphs {
     this.setWord(graph, GRAPH.directory, directory);
   }
 
-  /** Puts the block of a group, or 0, into the directory, and frees the one that was there. */
+  /** Stores the block of a group, or 0, in the directory, and frees the previous block. */
   private replaceBlock(graph: number, group: number, block: number): void {
     const { arena } = this;
     const directory = this.word(graph, GRAPH.directory);
@@ -268,12 +282,12 @@ export class RowGraphs {
   }
 }
 
-/** Returns the bytes of a directory that has room for twice as many groups as `group` needs. */
+/** Returns the bytes of a directory with capacity for 2 × `group` groups. */
 function directoryBytesFor(group: number): number {
   return 2 * group * GROUP_WORDS * 4;
 }
 
-/** Counts up, modulo 4, the generations whose lower bits are in `lowBits`. */
+/** Increments, modulo 4, the generations whose lower bits are set in `lowBits`. */
 function nextGenerations(generations: number, lowBits: number): number {
   return generations ^ lowBits ^ ((generations & lowBits) << 1);
 }

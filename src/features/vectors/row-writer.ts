@@ -1,12 +1,15 @@
-/** Makes the bytes of a row (row-layout.ts). Each function returns a view that is valid until the next call of one. */
+/**
+ * Encodes vectors as rows (row-layout.ts). Each exported function returns a shared scratch buffer, which is valid until
+ * the next call of either function.
+ */
 import { type Metric, normalize, normalizingFactor } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
 import { FINGERPRINT_BYTES, KIND, KIND_BITS, MAX_ROW_CODE, MAX_ROW_SQUARES, ROW, rowBytesFor } from './row-layout.ts';
 
-/** What a float32 may lose of a number. */
+/** An upper bound for the relative rounding error of a float32. */
 const FLOAT32_ERROR = 2 ** -23;
 
-/** The arrays for the dimensions of the last row. */
+/** Scratch arrays, sized for the dimensions of the last encoded row. */
 let scratch = scratchFor(0);
 
 function scratchFor(dimensions: number) {
@@ -63,8 +66,9 @@ function sumOfSquares(codes: Int8Array): number {
 }
 
 /**
- * Rounds a vector of finite numbers, or its difference from `centre` if that is shorter. With `samples` the centre is
- * only the mean of that many vectors so far: the row does not use it, and it becomes the mean of one more.
+ * Quantizes a vector with finite components, or its difference from `centre` if that has the smaller norm, and returns
+ * the row. If `samples` is given, `centre` is only the running mean of that many vectors: the row does not use it, and
+ * `centre` is updated in place to include this vector.
  */
 export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
   if (scratch.codes.length !== vector.length) scratch = scratchFor(vector.length);
@@ -74,7 +78,7 @@ export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Ar
   const point = stretch === null ? normalize(vector, scratch.unit) : vector;
   const factor = stretch ?? 1;
   const sums = subtract(point, factor, centre ?? scratch.zeros, centred);
-  // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
+  // The smaller norm gives the smaller quantization error. So a center that outliers have distorted does no harm.
   const isCentred = samples === undefined && sums.centredSquares < sums.plainSquares;
   const kind = isCentred ? KIND.centred : KIND.plain;
   const squares = isCentred ? sums.centredSquares : sums.plainSquares;
@@ -92,9 +96,7 @@ export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Ar
   return writeHeader(kind, sumOfSquares(codes), scale, error, Math.sqrt(squares), term);
 }
 
-/**
- * Returns the row, for the metric IP, of a vector that is `step` times the int8 in `codes`. It keeps them as they are.
- */
+/** Returns the row, for the metric IP, of the vector `step` × `codes`. The int8 codes are stored unchanged. */
 export function rowOfCodes(codes: Buffer, step: number): Buffer {
   if (scratch.codes.length !== codes.length) scratch = scratchFor(codes.length);
   codes.copy(scratch.bytes, ROW.codes);

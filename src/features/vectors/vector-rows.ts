@@ -1,6 +1,7 @@
 /**
- * Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and
- * keeps the true vectors. A large table can have a graph, which follows its rows by itself.
+ * Tables of vectors that are quantized to int8 and addressed by row number, in the blocks of an arena (row-layout.ts).
+ * The owner (a vector set or an index) assigns the row numbers and stores the exact vectors. A large table can have an
+ * HNSW graph, which this module updates on each write.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -29,7 +30,9 @@ import { roundRow, rowOfCodes } from './row-writer.ts';
 const MIN_DIRECTORY_BYTES = 16;
 const MIN_LINKS = 2;
 
-/** Works on all tables of rows in one arena; each is a root handle. The shard's latch must be held. */
+/**
+ * Operates on all row tables of one arena; a table is identified by its root handle. The shard's latch must be held.
+ */
 export class VectorRows {
   readonly arena: Arena;
   readonly graphs: RowGraphs;
@@ -46,8 +49,8 @@ export class VectorRows {
   }
 
   /**
-   * Returns the most bytes that `set` allocates for `row`, or for a lower one. Root 0 stands for a table that is yet to
-   * be created with these dimensions and this M, which is 0 without a graph.
+   * Returns an upper bound for the bytes that `set` allocates for `row` or a lower row. Root 0 stands for a table that
+   * is yet to be created with these dimensions and this M. M is 0 for a table without a graph.
    */
   growthBytes(root: number, dimensions: number, links: number, row: number): number {
     const rows = rowsPerBlockFor(dimensions);
@@ -58,8 +61,8 @@ export class VectorRows {
   }
 
   /**
-   * Creates an empty table, and returns its root. With `graph` it gets one when it is large enough. Throws a RangeError
-   * unless there are 1 to MAX_DIMENSIONS dimensions.
+   * Creates an empty table, and returns its root. With `graph` options, the table gets an HNSW graph once it is large
+   * enough. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions.
    */
   create(dimensions: number, metric: Metric, graph: GraphOptions | null = null): number {
     if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS)) throw new RangeError(`vectors: ${dimensions} dimensions`);
@@ -72,20 +75,20 @@ export class VectorRows {
     return root;
   }
 
-  /** Sets how hard the graph looks for the neighbours of the rows that it links from now on. */
+  /** Sets efConstruction for the rows that are inserted into the graph from now on. */
   setEffort(root: number, effort: number): void {
     if (this.word(root, ROOT.effort) === Math.min(effort, MAX_EFFORT)) return;
     this.setWord(root, ROOT.effort, Math.min(effort, MAX_EFFORT));
     if (this.word(root, ROOT.graph) !== 0) this.graphs.setEffort(this.word(root, ROOT.graph), effort);
   }
 
-  /** Returns the graph for the present step, or null if the table has none. */
+  /** Returns the table's graph, valid until the latch is released, or null if the table has no graph. */
   openGraph(root: number): OpenGraph | null {
     const graph = this.word(root, ROOT.graph);
     return graph === 0 ? null : new OpenGraph(this.arena, graph);
   }
 
-  /** Returns a segment of the arena as words of 64 bits. */
+  /** Returns a cached view of an arena segment as 64-bit words. */
   longWords(segment: number): BigInt64Array {
     const known = this.longViews[segment];
     if (known !== undefined) return known;
@@ -101,32 +104,32 @@ export class VectorRows {
     return METRICS[this.word(root, ROOT.metric)];
   }
 
-  /** Returns the number of rows that have a vector. */
+  /** Returns the number of rows that contain a vector. */
   count(root: number): number {
     return this.word(root, ROOT.count);
   }
 
-  /** Returns a number that is greater than those of all blocks. */
+  /** Returns an exclusive upper bound for the table's block indexes. */
   blocks(root: number): number {
     return this.word(root, ROOT.blocks);
   }
 
-  /** Returns the block with the handles of the others, or 0. */
+  /** Returns the handle of the directory, which contains the handles of the blocks, or 0. */
   directory(root: number): number {
     return this.word(root, ROOT.directory);
   }
 
-  /** Returns the handle of a block, or 0 if it has no vector. */
+  /** Returns the handle of the block with this index, or 0 if that block contains no vector. */
   block(root: number, index: number): number {
     return index < this.blocks(root) ? this.word(this.word(root, ROOT.directory), index) : 0;
   }
 
-  /** Returns the number of rows in a block, with the empty ones. */
+  /** Returns the number of rows in a block, including empty rows. */
   capacity(block: number): number {
     return block === 0 ? 0 : this.word(block, BLOCK.capacity);
   }
 
-  /** Returns a view of the centre. */
+  /** Returns a view of the table's center (row-layout.ts). */
   centre(root: number): Float32Array {
     const start = ((root & OFFSET_MASK) << 4) + ROOT_HEADER_BYTES;
     const segment = this.arena.u8[root >>> SEGMENT_SHIFT];
@@ -141,8 +144,8 @@ export class VectorRows {
   }
 
   /**
-   * Stores or replaces the vector of a row. It must have the table's dimensions and only finite numbers, and is not
-   * changed.
+   * Stores or replaces the vector of a row. `vector` must have the table's dimensions and only finite components, and
+   * is not modified.
    */
   set(root: number, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);
@@ -156,14 +159,14 @@ export class VectorRows {
   }
 
   /**
-   * Works like `set` for a vector that is `step` times the int8 in `codes`, in a table with the metric IP. `codes`
-   * returns them unchanged, so the owner needs no copy.
+   * Like `set`, for the already quantized vector `step` × `codes`, in a table with the metric IP. The method `codes`
+   * returns the int8 codes unchanged, so the owner needs no copy of them.
    */
   setCodes(root: number, row: number, codes: Buffer, step: number): void {
     this.put(root, row, rowOfCodes(codes, step));
   }
 
-  /** Returns a view of the int8 of a row that is present. */
+  /** Returns a view of the int8 codes of a row that is present. */
   codes(root: number, row: number): Buffer {
     const dimensions = this.dimensions(root);
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
@@ -180,13 +183,13 @@ export class VectorRows {
     out[2 * row + 1] = this.word(block, at + 1);
   }
 
-  /** Returns the bytes that a vector would have as a row of this table (row-writer.ts). */
+  /** Encodes a vector as a row of this table without storing it. Returns the scratch buffer of row-writer.ts. */
   rowFor(root: number, vector: Float64Array): Buffer {
     const hasCentre = this.word(root, ROOT.samples) === CENTRE_SAMPLES;
     return roundRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
   }
 
-  /** Removes the vector of a row, and returns false if it has none. Allocates nothing. */
+  /** Removes the vector of a row. Returns false if the row was empty. Allocates nothing. */
   delete(root: number, row: number): boolean {
     if (!this.has(root, row)) return false;
     const index = Math.floor(row / rowsPerBlockFor(this.dimensions(root)));
@@ -198,7 +201,7 @@ export class VectorRows {
     return true;
   }
 
-  /** Returns the bytes of all blocks of the table, with its graph. */
+  /** Returns the bytes of all blocks of the table, including its graph. */
   bytes(root: number): number {
     const { arena } = this;
     const blockBytes = arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES];
@@ -206,13 +209,16 @@ export class VectorRows {
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes + (graph && this.graphs.bytes(graph));
   }
 
-  /** Ends the work on the graph of a table that is no longer used. Its owner may have much to free before it. */
+  /**
+   * Stops insertions and repairs in the graph of a table that is no longer used. The owner calls this first, because it
+   * may need many steps to free its other data before it frees the table.
+   */
   stopLinking(root: number): void {
     if (this.word(root, ROOT.graph) !== 0) this.graphs.unlist(this.word(root, ROOT.graph));
   }
 
   /**
-   * Frees up to `budget` blocks of a table that is no longer used. Returns true if there are more. The last call frees
+   * Frees up to `budget` blocks of a table that is no longer used. Returns true if blocks remain. The last call frees
    * the root.
    */
   releaseStep(root: number, budget: number): boolean {
@@ -253,7 +259,10 @@ export class VectorRows {
     );
   }
 
-  /** A row that stays the same keeps its links, as when another field of its document has changed. */
+  /**
+   * Stores the bytes of a row. If the bytes are unchanged, as when only another field of the document was modified, the
+   * row keeps its links.
+   */
   private put(root: number, row: number, bytes: Buffer): void {
     const block = this.blockWithRoom(root, row);
     const offset = this.offsetOf(root, row);
@@ -267,7 +276,10 @@ export class VectorRows {
     else if (row >= MIN_GRAPH_ROWS && this.word(root, ROOT.links) !== 0) this.createGraph(root, row);
   }
 
-  /** `row` is the first that is not below MIN_GRAPH_ROWS. */
+  /**
+   * Creates the graph, and adds all rows as pending. `row` is the first written row whose number is at least
+   * MIN_GRAPH_ROWS.
+   */
   private createGraph(root: number, row: number): void {
     const options = { links: this.word(root, ROOT.links), effort: this.word(root, ROOT.effort) };
     const graph = this.graphs.create(root, options, row);
@@ -305,7 +317,7 @@ export class VectorRows {
     this.setWord(root, ROOT.directory, directory);
   }
 
-  /** Puts a block, or 0, into the directory, and frees the one that was there. */
+  /** Stores a block, or 0, in the directory, and frees the previous block. */
   private replaceBlock(root: number, index: number, block: number): void {
     const { arena } = this;
     const old = this.block(root, index);
@@ -352,7 +364,10 @@ export class VectorRows {
   }
 }
 
-/** Works like `VectorRows.codes` in a view, which may show an earlier moment. Returns their start in `view.buf`. */
+/**
+ * Like `VectorRows.codes`, but reads through a BlockView, which may show a snapshot. Returns the offset of the codes in
+ * `view.buf`.
+ */
 export function openCodes(view: BlockView, root: number, row: number): number {
   const word = (block: number, index: number): number => {
     view.open(block);
@@ -368,7 +383,7 @@ function usableLinks(dimensions: number, links: number): number {
   return Math.max(MIN_LINKS, Math.min(links, maxLinksFor(dimensions)));
 }
 
-/** Returns the bytes of a directory that has room for twice as many blocks as `index` needs. */
+/** Returns the bytes of a directory with capacity for 2 × `index` blocks, but at least MIN_DIRECTORY_BYTES. */
 function directoryBytesFor(index: number): number {
   return Math.max(MIN_DIRECTORY_BYTES, index * 8);
 }

@@ -1,14 +1,15 @@
 /**
- * Finds all rows that can be within a distance of a query, from their rounded vectors.
+ * The exact (flat) search: uses the quantized rows to find all rows that may be within a distance of a query.
  *
- * With an origin c (zero or the centre), q' = query - c and r = vector - c, each distance is
- * `base + term - factor × q'·r`:
+ * With an origin c (zero or the center), q' = query - c and r = vector - c, each distance is `base + term - factor ×
+ * q'·r`:
  *
  *   L2           base = |q'|²         term = |r|²    factor = 2
  *   IP, COSINE   base = 1 - query·c   term = -c·r    factor = 1
  *
- * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
- * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
+ * The kernel computes q'·r from the quantized q' and r. By the Cauchy-Schwarz inequality, the error is at most |q'| ×
+ * (error of r) + (error of q') × (|r| + error of r). This gives a lower bound for the distance, so a row is skipped
+ * only if it is certainly too far.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -20,56 +21,61 @@ import { BLOCK_HEADER_BYTES, KIND, KIND_MASK, ROW, rowBytesFor, rowsPerBlockFor 
 import type { VectorRows } from './vector-rows.ts';
 
 /**
- * The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round
+ * The relative tolerance for floating-point errors in the terms of a distance. It also covers callers that round
  * distances to float32.
  */
 const SLACK = 2 ** -21;
-/** Distances below this may have underflowed. */
+/** The absolute tolerance, because distances below this value may have underflowed. */
 const MIN_SLACK = 1e-37;
 /** Estimates of the work, in nanoseconds. */
 const NANOS = { block: 200, row: 15, code: 0.11, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
 
 export interface ScanVisitor {
   /**
-   * Rows whose distance is certainly greater are left out. It is read again after each visit, so `visit` may lower it.
+   * Rows whose distance is certainly greater than this are skipped. The scan reads `limit` again after each visit, so
+   * `visit` may lower it.
    */
   readonly limit: number;
   /**
-   * Gets each row that may be within the limit, to compute its true distance. That is at least `lowerBound`, which may
-   * be NaN. It must not change the rows or run another scan.
-   * If it can take much longer than a distance does, it returns an estimate of the additional nanoseconds; otherwise 0.
+   * Called for each row that may be within the limit, to compute its exact distance. That distance is at least
+   * `lowerBound`, which may be NaN. The method must not change the rows or run another scan.
+   * Returns an estimate of its additional nanoseconds if it can take much longer than one distance computation,
+   * otherwise 0.
    */
   visit(row: number, lowerBound: number): number;
 }
 
 /**
- * The least distance of a row is `base + term`, less the parts of the row times these weights: the kernel's product
- * times the scale, the error, the length, and the squared length. They are indexes into the weights of one origin.
+ * Indexes into the weights of one origin. The lower bound for a row's distance is `base + term` minus the weighted sum
+ * of four values of the row: the kernel's product times the scale, the error, the length, and the squared length.
  */
 const WEIGHT = { base: 0, product: 1, error: 2, length: 3, squaredLength: 4 } as const;
 const WEIGHTS = 5;
 
-/** One query. It can scan any number of tables with its metric and dimensions, and each step begins with `open`. */
+/**
+ * The scan for one query. It can scan any number of tables with the query's metric and dimensions. Each step must begin
+ * with `open`.
+ */
 export class VectorScan {
-  /** About the time of a true distance. */
+  /** The estimated nanoseconds for computing one exact distance. */
   readonly visitNanos: number;
   private readonly metric: Metric;
   private readonly isL2: boolean;
   private readonly query: Float64Array;
-  /** The query as the rows have their vectors: normalized for COSINE. */
+  /** The query in the same form as the rows: normalized for COSINE, otherwise unchanged. */
   private readonly point: Float64Array;
   private readonly difference: Float64Array;
   private readonly kernel: Kernel;
   private readonly codes: Int16Array;
   private readonly rowBytes: number;
-  /** The weights for plain rows, followed by those for centred rows. */
+  /** The weights for plain rows, followed by the weights for centered rows. */
   private readonly weights = new Float64Array(2 * WEIGHTS);
-  /** The centre for which the second codes and weights were made. */
+  /** The center for which the second half of `codes` and of `weights` was computed. */
   private readonly centre: Float32Array;
   private rows!: VectorRows;
   private root = 0;
 
-  /** `query` has only finite numbers, and must not change afterwards. */
+  /** `query` must have only finite components, and must not change afterwards. */
   constructor(metric: Metric, query: Float64Array, kernel: Kernel = threadKernel()) {
     this.visitNanos = NANOS.visit + query.length * NANOS.visitedNumber;
     this.metric = metric;
@@ -96,7 +102,7 @@ export class VectorScan {
     this.kernel.setQueries(this.codes);
   }
 
-  /** Scans rows [row, end) in ascending order. Returns `end`, or the next row if the step is over before. */
+  /** Scans rows [row, end) in ascending order. Returns `end`, or the next row to scan if the time slice ends first. */
   scan(row: number, end: number, pace: Pace, visitor: ScanVisitor): number {
     const { rows, root } = this;
     const rowsPerBlock = rowsPerBlockFor(this.query.length);
@@ -104,7 +110,7 @@ export class VectorScan {
       const index = Math.floor(row / rowsPerBlock);
       const block = rows.block(root, index);
       const first = index * rowsPerBlock;
-      // Only block 0 can be smaller, and reading the capacity of another one would wait for memory.
+      // Only block 0 can be smaller than a full block. Reading the capacity of another block would cost a cache miss.
       const last = Math.min(end, first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock));
       const count = Math.max(0, last - row);
       row = count === 0 ? first + rowsPerBlock : this.scanRun(block, row - first, row, last, pace, visitor);
@@ -114,7 +120,7 @@ export class VectorScan {
     return end;
   }
 
-  /** Returns the least distance that a row can have, which may be NaN, or null if the row is absent. */
+  /** Returns the lower bound for a row's distance, which may be NaN, or null if the row is absent. */
   boundOf(row: number): number | null {
     const { rows, root } = this;
     if (!rows.has(root, row)) return null;
@@ -130,8 +136,8 @@ export class VectorScan {
   }
 
   /**
-   * Scans rows [first, end), which lie in a block from its row `place` on. Returns the next row: `end`, unless visits
-   * use up the time.
+   * Scans rows [first, end), which start at position `place` of one block. Returns the next row to scan: `end`, unless
+   * the visits exhaust the time slice.
    */
   private scanRun(block: number, place: number, first: number, end: number, pace: Pace, to: ScanVisitor): number {
     const { kernel, rowBytes } = this;
@@ -139,7 +145,7 @@ export class VectorScan {
     let { limit } = to;
     if (!this.turnProductsIntoBounds(end - first, limit)) return end;
     for (let row = first; row < end; row++) {
-      // A bound that is NaN, because an error is infinite, excludes nothing.
+      // An infinite quantization error can make the bound NaN. The comparison is then false, so the row is visited.
       const bound = kernel.products[row - first];
       if (bound > limit || kernel.rows.i32[((row - first) * rowBytes + ROW.kind) >> 2] === KIND.empty) continue;
       if (pace.isOver(to.visit(row, bound) + this.visitNanos)) return row + 1;
@@ -149,7 +155,7 @@ export class VectorScan {
   }
 
   /**
-   * Replaces each product of the kernel with the least distance that its row can have. Returns false if all are beyond
+   * Replaces each product of the kernel with the lower bound for its row's distance. Returns false if all bounds exceed
    * the limit.
    */
   private turnProductsIntoBounds(count: number, limit: number): boolean {
@@ -180,11 +186,11 @@ export class VectorScan {
     this.roundQuery(1);
   }
 
-  /** Rounds the query minus `this.centre` into the first or the second half of the codes and the weights. */
+  /** Quantizes the query minus `this.centre` into the first or the second half of `codes` and `weights`. */
   private roundQuery(half: 0 | 1): void {
     const { point, centre, difference, weights } = this;
     const { centredSquares: squares, centredLargest } = subtract(point, 1, centre, difference);
-    // A query that is too long to be rounded excludes nothing.
+    // If the query's norm is too large for quantization, all lower bounds become -Infinity, so no row is skipped.
     if (squares > MAX_ROUNDED_SQUARES) return weights.set([Number.NEGATIVE_INFINITY, 0, 0, 0, 0], half * WEIGHTS);
     const codes = this.codes.subarray((half * this.codes.length) / 2);
     const { scale, error } = round(difference, 1, centredLargest, maxQueryCodeFor(point.length), codes);
@@ -195,7 +201,7 @@ export class VectorScan {
       originSquares += centre[i] * centre[i];
     }
     const [length, originLength] = [Math.sqrt(squares), Math.sqrt(originSquares)];
-    // The slack is a share of (|q'| + |r|)² for L2, and otherwise of 1 + (|q'| + |c|) × (|r| + |c|).
+    // The tolerance is SLACK × (|q'| + |r|)² for L2, and otherwise SLACK × (1 + (|q'| + |c|) × (|r| + |c|)).
     const slack = SLACK * (length + originLength);
     weights.set(
       this.isL2

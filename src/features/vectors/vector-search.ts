@@ -1,12 +1,14 @@
 /**
- * Finds the rows of a table that are near a query: by its graph where that pays, and otherwise by an exact scan.
+ * Finds the rows of a table that are near a query: with the HNSW graph (Algorithm 5, K-NN-SEARCH, of Malkov and
+ * Yashunin) where that is faster, and otherwise with an exact scan.
  *
- *   scan the pending rows ──► walk the graph ──► visit its best rows ──► do they reach well beyond the limit? ── yes: done
- *                                  ▲                                                   │ no
- *                                  └────────────── wider, while that pays ◄────────────┴──► scan all rows
+ *   scan the pending rows ──► search the graph ──► visit the ef nearest ──► enough beyond the limit? ── yes: done
+ *                                    ▲                                              │ no
+ *                                    └──── increase ef, while faster than a scan ◄──┴──► scan all rows
  *
- * So the search knows nothing of counts, filters and ranges. They all show in the limit of the visitor, and none gets
- * too few results. The pending rows come first, because one that is linked meanwhile is then in the graph.
+ * The search does not handle counts, filters or ranges itself. The visitor expresses them through its distance limit,
+ * so none of them causes too few results. Pending rows are scanned first, because a row that becomes linked meanwhile
+ * is then found in the graph.
  */
 import type { Budget } from '../../engine/api/budget.ts';
 import { afterEachServer } from '../../env/module-state.ts';
@@ -20,34 +22,38 @@ import { RowDistances } from './row-distances.ts';
 import type { VectorRows } from './vector-rows.ts';
 import { type ScanVisitor, VectorScan } from './vector-scan.ts';
 
-/** The effort of a search that never uses a graph. */
+/** The ef of an exact search, which never uses a graph. */
 export const EXACT = Number.POSITIVE_INFINITY;
-/** Each row of a walk's width takes as long as the scan of this many rows. */
+/** A graph search costs about as much per unit of ef as scanning this many rows. */
 const ROWS_PER_WIDTH = 32;
 const MIN_WIDTH = 8;
 const MAX_WIDTH = 8192;
-/** A walk is wide enough if this share of its best rows, one after the other, are beyond the limit. */
+/** ef is large enough if this share of the ef nearest rows, consecutively, are beyond the limit. */
 const BEYOND_SHARE = 1 / 4;
-/** One look for pending rows covers this many. */
+/** The bit masks of this many rows are searched for pending rows between two checks of the time slice. */
 const ROWS_PER_LOOK = 16_384;
 const NANOS = { look: 1500, best: 200 } as const;
 const BYTES_PER_VISITED_GROUP = 48;
-/** A walk with longer arrays is not kept for the next search. */
+/** A LayerSearch whose arrays have grown beyond this capacity is not reused for the next search. */
 const MAX_SPARE_CAPACITY = 16_384;
 
 type Work<Result = void> = Generator<void, Result, void>;
 
 export interface SearchVisitor extends ScanVisitor {
-  /** If it puts visits off, this must make `limit` follow those so far. */
+  /**
+   * A visitor that defers the processing of visits must process them here, so that `limit` reflects all visits so far.
+   */
   settle?(): void;
 }
 
 export interface SearchOptions {
-  /** The first width of the walk (EF), or EXACT. */
+  /** The initial ef of the graph search, or EXACT. */
   readonly effort: number;
-  /** The walk goes on until it is beyond the limit by this share of it. */
+  /**
+   * The graph search continues until its rows exceed the limit by this share of the limit (EPSILON of range queries).
+   */
   readonly margin?: number;
-  /** It holds the memory of the walk. */
+  /** The budget to which the heap memory of the search is charged. */
   readonly budget: Pick<Budget, 'hold' | 'release'>;
   readonly kernel?: Kernel;
 }
@@ -56,8 +62,8 @@ let spareWalk: GraphWalk | null = null;
 afterEachServer(() => (spareWalk = null));
 
 /**
- * One query. It searches one table after the other, each in steps between which the table may change, and visits no row
- * of a table twice. A scan visits all rows within the limit; a walk can miss some.
+ * One query. It searches tables one after another, each in steps between which the table may change, and visits no row
+ * of a table twice. A scan visits all rows within the limit; a graph search can miss some.
  */
 export class VectorSearch implements ScanVisitor {
   private readonly query: Float64Array;
@@ -65,17 +71,20 @@ export class VectorSearch implements ScanVisitor {
   private readonly kernel: Kernel;
   private readonly scan: VectorScan;
   private work: Work | null = null;
-  /** A bit for each visited row, by group. Only rows that can come again are noted. */
+  /**
+   * Maps a group to the bit mask of its visited rows. Visits are recorded only while a later phase of the search could
+   * reach the row again.
+   */
   private readonly visited = new Map<number, number>();
   private notesVisits = false;
   private heldBytes = 0;
-  /** The arguments of the running step. */
+  /** The arguments of the current step. */
   private rows!: VectorRows;
   private root = 0;
   private pace!: Pace;
   private visitor!: SearchVisitor;
 
-  /** `query` has only finite numbers, and must not change afterwards. */
+  /** `query` must have only finite components, and must not change afterwards. */
   constructor(metric: Metric, query: Float64Array, options: SearchOptions) {
     this.query = query;
     this.options = options;
@@ -84,8 +93,8 @@ export class VectorSearch implements ScanVisitor {
   }
 
   /**
-   * Searches until the step is over. Returns true when the table is done; the next call then begins another. The latch
-   * must be held or shared. Throws what the budget or the visitor throws.
+   * Searches until the time slice ends. Returns true when the table is finished; the next call then starts on another
+   * table. The latch must be held or shared. Propagates errors of the budget and the visitor.
    */
   step(rows: VectorRows, root: number, pace: Pace, visitor: SearchVisitor): boolean {
     [this.rows, this.root, this.pace, this.visitor] = [rows, root, pace, visitor];
@@ -155,7 +164,10 @@ export class VectorSearch implements ScanVisitor {
     }
   }
 
-  /** Returns false if only a scan can find enough. */
+  /**
+   * Searches the graph from the top layer down, and increases ef in layer 0 until the results suffice. Returns false if
+   * the caller must fall back to a scan.
+   */
   private *walkGraph(width: number): Work<boolean> {
     const walk = spareWalk ?? new GraphWalk();
     spareWalk = null;
@@ -196,7 +208,10 @@ export class VectorSearch implements ScanVisitor {
     return isEnough;
   }
 
-  /** Visits the best rows of a walk in their order. Returns true if they reach well beyond the limit. */
+  /**
+   * Visits the nearest rows of a graph search, nearest first. Returns true if enough of them are beyond the limit
+   * (BEYOND_SHARE).
+   */
   private *visitBest(links: readonly number[]): Work<boolean> {
     const { margin = 0 } = this.options;
     let beyond = 0;
@@ -217,7 +232,7 @@ export class VectorSearch implements ScanVisitor {
   }
 }
 
-/** Returns true if a walk of this width is faster than a scan of the linked rows. */
+/** Returns true if a graph search with this ef is faster than a scan of the linked rows. */
 function pays({ linked }: OpenGraph, width: number): boolean {
   return linked >= MIN_GRAPH_ROWS && width <= MAX_WIDTH && width * ROWS_PER_WIDTH < linked;
 }

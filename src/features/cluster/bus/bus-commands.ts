@@ -1,6 +1,6 @@
 /**
- * The CLUSTER commands that change the state, with the replies of Redis. Each checks everything before its first
- * change.
+ * The CLUSTER subcommands that change the cluster state, with the same replies as Redis. Each command validates all its
+ * preconditions before it changes anything.
  */
 import type { BusState } from './bus-state.ts';
 import type { BusCommand, BusReply } from './bus-types.ts';
@@ -20,7 +20,10 @@ import {
 } from './node-roles.ts';
 import { addSlots, adoptSlots, deleteSlots, flushSlots, setSlot, takeSlots } from './ownership-commands.ts';
 
-/** Returns the reply to a command, also a refusal. The caller emits it with `answer`, which awaits the save. */
+/**
+ * Executes a command and returns its reply, which may be an error. The caller emits the reply with `answer`, which
+ * defers it until nodes.conf is saved.
+ */
 export function runCommand(state: BusState, command: BusCommand): BusReply {
   if (command.name === 'count-failure-reports') {
     const node = state.find(command.node);
@@ -31,7 +34,10 @@ export function runCommand(state: BusState, command: BusCommand): BusReply {
   return refusal === undefined ? { status: 'OK' } : { error: `ERR ${refusal}` };
 }
 
-/** Runs a command whose reply is OK. This function and those below return the reason if they refuse. */
+/**
+ * Executes a command that replies OK on success. This function and the functions below return an error message, or
+ * undefined on success.
+ */
 function change(state: BusState, command: BusCommand): string | undefined {
   switch (command.name) {
     case 'meet':
@@ -72,7 +78,8 @@ function forgetNode(state: BusState, id: string): string | undefined {
   if (id === state.myself.id) return "I tried hard but I can't forget myself...";
   if (id === state.myself.master?.id) return "Can't forget my master!";
   const node = state.peers.get(id);
-  // Gossip may have been faster than the tool that tells each node.
+  // An ID that is already blacklisted is no error: gossip may deliver the FORGET before the admin tool reaches this
+  // node.
   if (node === undefined && !state.forgotten.has(id)) return `Unknown node ${id}`;
   if (node?.handshake) removePeer(state, node);
   else forget(state, id, FORGET_SECONDS);
@@ -106,7 +113,7 @@ function failOver(state: BusState, mode: 'default' | 'force' | 'takeover'): stri
 }
 
 function setFirstEpoch(state: BusState, epoch: number): string | undefined {
-  // The limit leaves room for all later epochs in a double.
+  // Epochs are doubles, so the limit of 2^52 leaves room for later increments.
   if (epoch < 0 || epoch > 2 ** 52) return `Invalid config epoch specified: ${epoch}`;
   if (state.peers.size > 0)
     return 'The user can assign a config epoch only when the node does not know any other node.';

@@ -1,6 +1,6 @@
 /**
- * The protocol of Redis Cluster as a function of state, event and time. It has no socket, file, timer or clock. See
- * README.md.
+ * The Redis Cluster protocol as a deterministic state machine: a function of state, event and time. It uses no socket,
+ * file, timer or clock. See README.md.
  */
 import { runCommand } from './bus-commands.ts';
 import { BusState, TICK_MS } from './bus-state.ts';
@@ -21,8 +21,8 @@ import { answer, onSaved, showChanges, startSave } from './step-results.ts';
 export type { BusState };
 
 /**
- * Creates the state of the core. `config` is null for a new node. `random` gives numbers in [0, 1); the ids of nodes
- * come from it.
+ * Creates the protocol state. `config` is the content of nodes.conf, or null for a new node. `random` returns numbers
+ * in [0, 1), and is also the source of node IDs.
  */
 export function createBus(
   config: ClusterConfig | null,
@@ -44,8 +44,8 @@ export function createBus(
 }
 
 /**
- * Handles one event, changes `state` in place, and returns the outputs. `now` is in Unix milliseconds, and may jump.
- * Timeouts use `monotonicNow`; its default is `now` without the backward jumps.
+ * Handles one event, mutates `state`, and returns the outputs that the driver must execute. `now` is wall-clock time in
+ * Unix milliseconds, and may jump. Timeouts use `monotonicNow`, which defaults to `now` with backward jumps removed.
  */
 export function step(
   state: BusState,
@@ -63,7 +63,10 @@ export function step(
   return outputs;
 }
 
-/** Returns the time between ticks. It is short while a paused master waits for this replica. */
+/**
+ * Returns the delay until the next tick. It is 1 ms while this replica catches up with a master that is paused for a
+ * manual failover.
+ */
 export function tickDelayMs(state: BusState): number {
   return isCatchingUp(state) ? 1 : TICK_MS;
 }
@@ -109,7 +112,8 @@ function tick(state: BusState, facts: LocalFacts): void {
 }
 
 function tendPeers(state: BusState): void {
-  // If this thread has stood still, the answers of that time are still unread.
+  // If this thread was stalled, the pongs that arrived meanwhile are still unread. So timeouts are evaluated only up to
+  // two ticks after the previous tick.
   const heardUntil = Math.min(state.now, state.tickedAt + 2 * TICK_MS);
   state.tickedAt = state.now;
   let suspectsVoter = false;
@@ -118,7 +122,7 @@ function tendPeers(state: BusState): void {
     else tendLink(state, node, heardUntil);
     if (suspectIfSilent(state, node, heardUntil) && node.isVoter) suspectsVoter = true;
   }
-  // With the next ping the report would come up to half a timeout later.
+  // Send the new PFAIL report to the voting masters now. The next regular ping could be up to half a node timeout away.
   if (suspectsVoter && state.myself.isVoter) sendNews(state, state.voters());
 }
 

@@ -1,4 +1,4 @@
-/** The whole state of the core. Only `step` (bus-core.ts) changes it. */
+/** The complete state of the cluster protocol. Only `step` (bus-core.ts) changes it. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusOutput, BusReply, BusSettings, BusView, LinkId, LocalFacts } from './bus-types.ts';
 import { KnownNode, type Link, NEVER } from './known-node.ts';
@@ -6,17 +6,20 @@ import type { Address, Extensions, Header } from './packet.ts';
 
 export const TICK_MS = 100;
 
-/** The fields of a header in which this node describes itself. */
+/** The packet fields in which this node advertises its ID, role, epochs and slots. */
 export type Claim = Pick<Header, 'sender' | 'flags' | 'master' | 'currentEpoch' | 'epoch' | 'slots'> &
   Pick<Extensions, 'groupId'>;
 
-/** The role and slots that a save allows this node to serve, minus what the node has lost since that save began. */
+/**
+ * The role and slots that this node may serve because they are saved in nodes.conf, minus whatever the node has lost
+ * since that save began.
+ */
 export interface Grant {
   isMaster: boolean;
   slots: SlotRange[];
 }
 
-/** An output that waits for a save. */
+/** An output that is deferred until nodes.conf has been saved. */
 export type Held =
   | { type: 'reply'; request: number; reply: BusReply }
   | { type: 'vote'; candidate: KnownNode; epoch: number }
@@ -25,7 +28,7 @@ export type Held =
 
 export interface Election {
   startsAt: number;
-  /** The number of replicas of the same master that have more data. */
+  /** The replica rank: the number of replicas of the same master that have a higher replication offset. */
   rank: number;
   /** The epoch of the election, or 0 if it has not started. */
   epoch: number;
@@ -33,7 +36,9 @@ export interface Election {
   readonly votes: Set<KnownNode>;
 }
 
-/** Begins as a master with a random id, no slots and no peers. Its times are in ms, on the clock of `now`. */
+/**
+ * A new state is a master with a random ID, no slots and no peers. All times are milliseconds on the clock of `now`.
+ */
 export class BusState {
   settings: BusSettings;
   readonly random: () => number;
@@ -41,7 +46,7 @@ export class BusState {
   /** The outputs of the current step. */
   outputs: BusOutput[] = [];
 
-  /** The caller's clock plus `clockLead`. It never runs backwards. */
+  /** Monotonic time: the caller's wall clock plus `clockLead`. It never runs backwards. */
   now: number;
   clockLead = 0;
   readonly startedAt: number;
@@ -51,7 +56,10 @@ export class BusState {
   readonly myself: KnownNode;
   /** All other nodes, by id. */
   readonly peers = new Map<string, KnownNode>();
-  /** Ids that gossip must not bring back, and until when. */
+  /**
+   * The blacklist of CLUSTER FORGET: node IDs that gossip must not add again, with the time at which each entry
+   * expires.
+   */
   readonly forgotten = new Map<string, number>();
   readonly links = new Map<LinkId, Link>();
   lastLink = 0;
@@ -65,25 +73,28 @@ export class BusState {
 
   election: Election | null = null;
   staleDataLoggedAt = NEVER;
-  /** The running manual failover, on the replica. `offset` is where the stream of the paused master ends. */
+  /**
+   * The manual failover in progress, on the replica. `offset` is the final replication offset of the paused master, or
+   * null until it is known.
+   */
   manualFailover: { endsAt: number; isForced: boolean; offset: number | null } | null = null;
-  /** The running manual failover, on the master. */
+  /** The manual failover in progress, on the master. */
   pause: { id: number; startedAt: number; replica: KnownNode; offset: number | null } | null = null;
   lastPause = 0;
 
   needsSave = true;
-  /** The outputs that wait for a save that has not begun. */
+  /** The outputs that are deferred until the next save, which has not started yet. */
   held: Held[] = [];
   saving: { claim: Claim; grant: Grant; held: Held[] } | null = null;
   savedClaim: Claim;
   grant: Grant = { isMaster: true, slots: [] };
 
-  /** This field and those below track what the driver has been told. */
+  /** This field and the following fields track which outputs the driver has received or still needs. */
   needsView = true;
   view: BusView | null = null;
   following: { node: KnownNode; address: Address } | null = null;
   isPaused = false;
-  /** The lost slots whose keys are dropped after the next view. */
+  /** Slots lost to another master. Their keys are deleted after the next view is emitted. */
   lostSlots: SlotRange[] = [];
 
   constructor(settings: BusSettings, random: () => number, now: number) {
@@ -124,7 +135,7 @@ export class BusState {
     return { sender: id, flags, master: master?.id ?? null, currentEpoch, epoch, slots, groupId };
   }
 
-  /** Requests a save and a new view. Call it after each change of what nodes.conf holds. */
+  /** Requests a save and a new view. Call it after every change to state that is stored in nodes.conf. */
   changed(): void {
     this.needsSave = true;
     this.needsView = true;
@@ -135,7 +146,10 @@ export class BusState {
     this.held.push(held);
   }
 
-  /** Tells all nodes about a change of this one, sooner than the pings would. */
+  /**
+   * Schedules a PONG broadcast after the next save, so that all nodes learn of a change to this node before the next
+   * regular ping.
+   */
   announce(): void {
     this.changed();
     if (!this.held.some(({ type }) => type === 'announcement')) this.held.push({ type: 'announcement' });

@@ -1,4 +1,7 @@
-/** The inputs and outputs of the core of the cluster bus. README.md has the duties of the driver. */
+/**
+ * The inputs and outputs of the cluster protocol state machine (the core). README.md describes the duties of the
+ * driver.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { Address, Packet, Publication } from './packet.ts';
 
@@ -12,7 +15,9 @@ export interface BusSettings {
   requiresFullCoverage: boolean;
   /** The setting cluster-replica-no-failover. */
   neverFailsOver: boolean;
-  /** The address that this node announces. If `ip` is '', the others use the address of its sockets. */
+  /**
+   * The address that this node announces. If `ip` is '', other nodes use the source address of this node's connections.
+   */
   address: Address;
   hostname: string;
   /** The setting cluster-announce-human-nodename. */
@@ -24,77 +29,89 @@ export interface BusSettings {
 /** A node as a line of nodes.conf describes it. */
 export interface NodeRecord extends Address {
   id: string;
-  /** The id that a master shares with its replicas. Redis calls it the shard id. */
+  /**
+   * The ID that a master shares with its replicas. Redis calls it the shard ID; in Skein, "shard" means a partition
+   * within one process.
+   */
   groupId: string;
   hostname: string;
   humanName: string;
   zone: string;
   /** Bits of FLAG. */
   flags: number;
-  /** The id of its master, or null if it is a master or its master is unknown. */
+  /** The ID of the node's master, or null if the node is a master or its master is unknown. */
   master: string | null;
-  /** A replica shows the epoch of its master. */
+  /** The configEpoch. For a replica, this is the configEpoch of its master. */
   epoch: number;
-  /** Its slots. The ranges are ascending, and never changed in place. */
+  /** The slots that the node owns. The ranges are ascending, and never mutated. */
   slots: SlotRange[];
-  /** The times of the awaited ping and of the last pong in Unix milliseconds, or 0 if there is none. */
+  /**
+   * When the pending ping was sent and when the last pong was received, in Unix milliseconds, or 0 if there is none.
+   */
   pingSent: number;
   pongReceived: number;
   isConnected: boolean;
-  /** The offset of its replication stream. The file does not have it. */
+  /** The node's replication offset. It is not stored in nodes.conf. */
   offset: number;
 }
 
-/** A slot that is being moved, and the node at the other end of the move. */
+/** An open slot (one in the MIGRATING or IMPORTING state), and the ID of the other node of the migration. */
 export type OpenSlot = [slot: number, node: string];
 
 /** The content of nodes.conf. */
 export interface ClusterConfig {
   currentEpoch: number;
   lastVoteEpoch: number;
-  /** This node comes first. */
+  /** The first element is this node. */
   nodes: NodeRecord[];
   migrating: OpenSlot[];
   importing: OpenSlot[];
 }
 
-/** The cluster as the workers must see it. This node gains a slot or the role of master here only after the save. */
+/**
+ * The cluster state that is published to the workers. A slot or master role that this node gains appears here only
+ * after nodes.conf is saved.
+ */
 export interface BusView extends ClusterConfig {
   /** True if cluster_state is ok. */
   isUp: boolean;
 }
 
-/** The core numbers the links that it dials from 1 upwards. The driver numbers accepted links from -1 downwards. */
+/** The core numbers outbound links from 1 upwards. The driver numbers inbound links from -1 downwards. */
 export type LinkId = number;
 
-/** What the core must know about the rest of the process. */
+/** The state of the rest of the process, which the driver passes to the core with each tick. */
 export interface LocalFacts {
   /**
-   * The end of a master's stream. For a replica it is what it has applied of its current master's stream, or 0 before
-   * the first sync.
+   * The replication offset. On a master, this is the end of its replication stream. On a replica, it is the offset
+   * applied from its current master, or 0 before the first synchronization.
    */
   offset: number;
   /**
-   * The time since a replica last heard its master, or since the link broke. It is Infinity if the link was never up.
+   * Milliseconds since this replica last received data from its master, or since the replication link went down.
+   * Infinity if the link was never up.
    */
   masterSilenceMs: number;
-  /** A worker is stuck. The node then sends nothing, so the others replace it. */
+  /** True if a thread of this process is stalled. The node then sends no packets, so that the other nodes fail over. */
   isStuck: boolean;
-  /** The replica cannot apply its master's data. It must not replace that master, however the failover is asked for. */
+  /** True if this replica cannot apply its master's data. It must then not be promoted by any kind of failover. */
   hasApplyError: boolean;
 }
 
-/** The caller checks the syntax: numbers, addresses, slots within 0..16383. Node ids are as the client wrote them. */
+/**
+ * A parsed CLUSTER subcommand. The caller validates the syntax: numbers, addresses, slots within 0..16383. Node IDs are
+ * passed unvalidated, as the client sent them.
+ */
 export type BusCommand =
   | { name: 'meet'; address: Address }
   | { name: 'forget'; node: string }
   | { name: 'replicate'; node: string; hasKeys: boolean }
-  /** The slots are in the client's order, with its repetitions. */
+  /** The slots are in the order given by the client, and may contain duplicates. */
   | { name: 'addslots' | 'delslots'; slots: SlotRange[] }
   | { name: 'flushslots'; hasKeys: boolean }
   | { name: 'setslot-migrating' | 'setslot-importing'; slot: number; node: string }
   | { name: 'setslot-stable'; slot: number }
-  /** `hasKeys` tells whether this slot has keys. */
+  /** `hasKeys` is true if this node stores keys in the slot. */
   | { name: 'setslot-node'; slot: number; node: string; hasKeys: boolean }
   | { name: 'bumpepoch' | 'saveconfig' }
   | { name: 'set-config-epoch'; epoch: number }
@@ -102,13 +119,13 @@ export type BusCommand =
   | { name: 'reset'; isHard: boolean; hasKeys: boolean }
   | { name: 'count-failure-reports'; node: string }
   /**
-   * The switch of an atomic migration: this node claims slots of `node`, or its own, with a new epoch in (`epoch`,
-   * `maxEpoch`].
+   * The ownership switch of an atomic slot migration: this node claims slots of `node` (which may be this node itself)
+   * with a new configEpoch in (`epoch`, `maxEpoch`].
    */
   | { name: 'take-slots'; slots: SlotRange[]; node: string; epoch: number; maxEpoch?: number }
   /**
-   * This comes after loading, with the slots that have keys here. A master takes those without an owner and marks those
-   * of others as importing.
+   * Sent once after loading, with the slots in which this node stores keys. A master claims the unassigned slots among
+   * them, and marks the slots of other nodes as importing.
    */
   | { name: 'adopt-slots'; slots: SlotRange[] };
 
@@ -118,41 +135,47 @@ export type BusReply = { status: string } | { integer: number } | { error: strin
 export type BusEvent =
   | { type: 'tick'; facts: LocalFacts }
   | { type: 'settings'; settings: BusSettings }
-  /** A dial has succeeded, or a link was accepted. */
+  /** An outbound connection was established, or an inbound connection was accepted. */
   | { type: 'link-up'; link: LinkId; remoteIp: string; localIp: string }
-  /** A link has broken, or a dial has failed. Events of links that the core has closed are ignored. */
+  /**
+   * A link was disconnected, or a connection attempt failed. Events for links that the core has already closed are
+   * ignored.
+   */
   | { type: 'link-down'; link: LinkId }
   | { type: 'packet'; link: LinkId; packet: Packet }
   | { type: 'command'; request: number; command: BusCommand }
-  /** The last `save` is on stable storage. */
+  /** The last `save` output is on stable storage. */
   | { type: 'saved' }
-  /** Answers `pause`: no write runs any more, and the stream ends at `offset`. */
+  /** The response to `pause`: no write is running any more, and the replication stream ends at `offset`. */
   | { type: 'paused'; pause: number; offset: number }
   | { type: 'publish'; publication: Publication };
 
 export type BusOutput =
   | { type: 'dial'; link: LinkId; ip: string; port: number }
   | { type: 'close'; link: LinkId }
-  /** Send the packet. All these links are up. */
+  /** Send the packet on each of these links, all of which are connected. */
   | { type: 'send'; links: LinkId[]; packet: Packet }
-  /** Write nodes.conf. The next `save` comes only after `saved`. */
+  /** Write nodes.conf. The core emits no further `save` until it receives the `saved` event. */
   | { type: 'save'; config: ClusterConfig }
   | { type: 'deliver'; publication: Publication }
   | { type: 'log'; level: 'verbose' | 'notice' | 'warning'; text: string }
   | LocalOutput;
 
-/** The driver runs these in order. Only `pause` and `drop-keys` may end after the next one has begun. */
+/**
+ * Outputs that affect the local server. The driver executes them in order. Only `pause` and `drop-keys` may still be
+ * running when the next output starts.
+ */
 export type LocalOutput =
   | { type: 'view'; view: BusView }
-  /** Replicate this master. It comes at the start, too, and when the master's address changes. */
+  /** Replicate from this master. Also emitted at startup, and when the master's address changes. */
   | { type: 'follow'; node: string; address: Address }
   /** Stop replicating. If `dropsData` is set, then delete all keys (CLUSTER RESET of a replica). */
   | { type: 'promote'; dropsData: boolean }
-  /** Another master has taken these slots: delete their keys. */
+  /** Another master now owns these slots: delete their keys. */
   | { type: 'drop-keys'; slots: SlotRange[] }
   /**
-   * Hold writes, expiry and the pings of the stream until `resume`, and answer with `paused`. It may come again before
-   * `resume`.
+   * Pause writes, expiry and the replication PINGs until `resume`, and respond with the `paused` event. May be emitted
+   * again before `resume`.
    */
   | { type: 'pause'; pause: number }
   | { type: 'resume' }

@@ -13,8 +13,8 @@ export function peerOfLink(state: BusState, link: LinkId): string | null {
 }
 
 /**
- * Returns the content of nodes.conf. Released slots are left out: after a restart they would look like a claim with the
- * newest epoch of their former owner.
+ * Returns the content of nodes.conf. Released slots (`KnownNode.released`) are omitted: after a restart they would look
+ * like a claim with the newest configEpoch of their former owner.
  */
 export function configOf(state: BusState): ClusterConfig {
   const members = state.nodes().filter((node) => node.handshake === null);
@@ -25,8 +25,8 @@ export function configOf(state: BusState): ClusterConfig {
 }
 
 /**
- * Returns the cluster as the workers must see it: without the slots and the role that this node has gained but not
- * saved yet.
+ * Returns the cluster state to publish to the workers. It excludes the slots and the role that this node has gained but
+ * not yet saved.
  */
 export function viewOf(state: BusState): BusView {
   const view = describe(
@@ -38,8 +38,8 @@ export function viewOf(state: BusState): BusView {
 }
 
 /**
- * Keeps unsaved gains of role and slots out of the view. A crash would undo them, and the writes that they allowed
- * would be lost.
+ * Removes a master role and slots that are not yet saved from the view. A crash would undo these gains, and the writes
+ * accepted because of them would be lost.
  */
 function hideUnsavedGains(state: BusState, view: ClusterConfig): void {
   const own = view.nodes[0];
@@ -97,7 +97,10 @@ function recordOf(state: BusState, node: KnownNode, slots: SlotRange[]): NodeRec
   };
 }
 
-/** Fills a new state from nodes.conf. The first record must be this node. Peers in a handshake are left out. */
+/**
+ * Initializes a new state from nodes.conf. The first record must describe this node. Peers in the handshake state are
+ * skipped.
+ */
 export function restoreConfig(state: BusState, config: ClusterConfig): void {
   state.currentEpoch = config.currentEpoch;
   state.lastVoteEpoch = config.lastVoteEpoch;
@@ -105,7 +108,7 @@ export function restoreConfig(state: BusState, config: ClusterConfig): void {
   state.myself.id = records[0].id;
   for (const { id } of records.slice(1)) state.peers.set(id, new KnownNode(id, NO_ADDRESS));
   for (const record of records) restoreNode(state, state.find(record.id)!, record);
-  // A replica in a file of Valkey has the open slots of its master.
+  // Ignore open slots on a replica: in a nodes.conf written by Valkey, a replica lists the open slots of its master.
   if (!state.myself.isMaster) return;
   for (const kind of ['migrating', 'importing'] as const)
     for (const [slot, id] of config[kind]) {

@@ -1,4 +1,7 @@
-/** A replica asks the masters for their votes, and replaces its master when a majority agrees. */
+/**
+ * Replica election and promotion, as in the Redis Cluster specification: a replica requests votes from the masters, and
+ * replaces its master when a majority grants them.
+ */
 import type { BusState, Election } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
 import { isManualFailoverReady } from './manual-failover.ts';
@@ -7,14 +10,20 @@ import { broadcast, headerOf, sendNews, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { newerOwners } from './slot-claims.ts';
 
-/** The time for the FAIL to reach the voters, and for the replicas to compare their offsets. */
+/**
+ * The fixed part of the election delay. It lets the FAIL state reach the voting masters, and lets the replicas exchange
+ * their offsets.
+ */
 const DELAY_MS = 300;
 const JITTER_MS = 500;
 const RANK_MS = 1000;
 const MIN_WINDOW_MS = 2000;
 const LOG_EVERY_MS = 60_000;
 
-/** Plans, starts or wins this replica's election, whichever is due. Does nothing if it may not replace its master. */
+/**
+ * Advances this replica's election: schedules it, starts it, or promotes the replica once it has a majority. Does
+ * nothing if the replica is not eligible to replace its master.
+ */
 export function runElection(state: BusState): void {
   const { master } = state.myself;
   if (master === null || state.facts.isStuck || state.facts.hasApplyError) return;
@@ -32,8 +41,8 @@ export function runElection(state: BusState): void {
 }
 
 /**
- * Counts only the votes of current voters. A voter may have been replaced since its vote, and with its successor one
- * group would count twice.
+ * Counts only the votes of masters that still own slots. A master may have been replaced since it voted, and together
+ * with its successor's vote the same group would count twice.
  */
 function countVotes(state: BusState, { votes }: Election): number {
   return state.voters().filter((node) => votes.has(node)).length;
@@ -42,7 +51,7 @@ function countVotes(state: BusState, { votes }: Election): number {
 function mayReplace(state: BusState, master: KnownNode): boolean {
   const { neverFailsOver, replicaValidityFactor, replicaPingMs, nodeTimeoutMs } = state.settings;
   if (master.health !== 'failed' || neverFailsOver) return false;
-  // One timeout passes before any failure is noticed.
+  // The limit includes one extra node timeout, because no failure is detected sooner than that.
   const allowedMs = replicaPingMs + nodeTimeoutMs * (replicaValidityFactor + 1);
   if (replicaValidityFactor === 0 || state.facts.masterSilenceMs <= allowedMs) return true;
   if (state.now - state.staleDataLoggedAt > LOG_EVERY_MS) {
@@ -82,20 +91,26 @@ function startWhenDue(state: BusState, master: KnownNode, election: Election): v
 }
 
 /**
- * Returns a header for an election. Requests and votes name their election by `currentEpoch`, which may have risen
- * during the save.
+ * Returns a header whose `currentEpoch` is the election's epoch. Vote requests and votes identify their election by
+ * that field, and the node's own currentEpoch may have increased during the save.
  */
 function headerIn(state: BusState, epoch: number): Header {
   return { ...headerOf(state), currentEpoch: epoch };
 }
 
-/** Asks all peers for their votes, unless the election has been dropped. Call it once its epoch is saved. */
+/**
+ * Broadcasts FAILOVER_AUTH_REQUEST, unless the election has been abandoned. Call it only after the election's epoch is
+ * saved.
+ */
 export function requestVotes(state: BusState, election: Election): void {
   if (election !== state.election) return;
   broadcast(state, { type: 'auth-req', header: headerIn(state, election.epoch), isForced: election.isForced });
 }
 
-/** Counts a voter's vote if `epoch` is that of the running election. With a majority this node becomes the master. */
+/**
+ * Handles FAILOVER_AUTH_ACK: counts the vote if `epoch` matches the running election, and promotes this replica once it
+ * has a majority.
+ */
 export function onVote(state: BusState, voter: KnownNode, epoch: number): void {
   const { election } = state;
   if (election === null || election.epoch === 0 || !voter.isVoter) return;
@@ -103,7 +118,10 @@ export function onVote(state: BusState, voter: KnownNode, epoch: number): void {
   runElection(state);
 }
 
-/** Grants a vote, which leaves after the next save, or logs why not. A refusal sends no packet. */
+/**
+ * Handles FAILOVER_AUTH_REQUEST: grants the vote, which is sent after the next save, or logs why it is denied. A denial
+ * sends no packet.
+ */
 export function onVoteRequest(state: BusState, candidate: KnownNode, header: Header, isForced: boolean): void {
   if (!state.myself.isVoter || state.facts.isStuck) return;
   const objection = objectionTo(state, candidate, header, isForced);
@@ -126,7 +144,10 @@ function objectionTo(state: BusState, { master }: KnownNode, header: Header, isF
   return null;
 }
 
-/** Sends a granted vote. Call it only after `lastVoteEpoch` is saved, or a restart could vote twice. */
+/**
+ * Sends FAILOVER_AUTH_ACK. Call it only after `lastVoteEpoch` is saved; otherwise the node could vote twice in one
+ * epoch after a restart.
+ */
 export function sendVote(state: BusState, candidate: KnownNode, epoch: number): void {
   state.log('notice', `Failover auth granted to ${candidate.id} for epoch ${epoch}`);
   sendTo(state, candidate, { type: 'auth-ack', header: headerIn(state, epoch) });

@@ -1,6 +1,6 @@
 /**
- * A silent node is suspected. It has failed when a majority of the masters suspects it. The state of the cluster
- * follows from that.
+ * Failure detection. A node that does not respond is flagged PFAIL (`suspected`). It is flagged FAIL (`failed`) when a
+ * majority of the masters reports it. The cluster state is derived from these flags.
  */
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { BusState } from './bus-state.ts';
@@ -13,7 +13,7 @@ const START_DELAY_MS = 2000;
 const MIN_REJOIN_MS = 500;
 const MAX_REJOIN_MS = 5000;
 
-/** Suspects a node that has been silent for the node timeout. Returns true if the suspicion is new. */
+/** Flags a node as PFAIL if it has not responded for the node timeout. Returns true if the flag was newly set. */
 export function suspectIfSilent(state: BusState, node: KnownNode, heardUntil: number): boolean {
   if (node.health !== 'ok' || node.handshake !== null) return false;
   if (silenceOf(node, heardUntil) <= state.settings.nodeTimeoutMs) return false;
@@ -24,7 +24,10 @@ export function suspectIfSilent(state: BusState, node: KnownNode, heardUntil: nu
   return true;
 }
 
-/** Records or withdraws a master's report that it cannot reach `node`. A report may make the node count as failed. */
+/**
+ * Adds a master's failure report about `node`, or removes it if `isReachable`. A new report may escalate the node from
+ * PFAIL to FAIL.
+ */
 export function recordReport(state: BusState, node: KnownNode, reporter: KnownNode, isReachable: boolean): void {
   if (isReachable) {
     if (countReports(state, node) > 0) node.reports.delete(reporter);
@@ -34,7 +37,10 @@ export function recordReport(state: BusState, node: KnownNode, reporter: KnownNo
   failIfAgreed(state, node);
 }
 
-/** Returns the number of masters that cannot reach the node. Drops reports older than two node timeouts first. */
+/**
+ * Returns the number of masters that report the node as unreachable. First removes reports that are older than two node
+ * timeouts, or whose sender is no longer a master.
+ */
 export function countReports(state: BusState, { reports }: KnownNode): number {
   if (reports.size === 0) return 0;
   const oldest = state.now - 2 * state.settings.nodeTimeoutMs;
@@ -43,7 +49,7 @@ export function countReports(state: BusState, { reports }: KnownNode): number {
 }
 
 function failIfAgreed(state: BusState, node: KnownNode): void {
-  // A stuck node has sent no pings, so its suspicion proves nothing.
+  // While this node is stalled it sends no pings, so its own PFAIL flag is no evidence of a failure.
   if (node.health !== 'suspected' || state.facts.isStuck) return;
   if (countReports(state, node) + Number(state.myself.isMaster) < state.quorum()) return;
   state.log('notice', `Marking node ${node.id} as failing (quorum reached).`);
@@ -51,7 +57,10 @@ function failIfAgreed(state: BusState, node: KnownNode): void {
   broadcast(state, { type: 'fail', header: headerOf(state), node: node.id });
 }
 
-/** Marks the node `id` as failed on the sender's word, unless it is unknown or this node itself. */
+/**
+ * Handles a FAIL packet: flags the node `id` as FAIL without further checks, unless that node is unknown or is this
+ * node.
+ */
 export function onFailPacket(state: BusState, sender: KnownNode, id: string): void {
   const node = state.find(id);
   if (node === undefined || node === state.myself || node.health === 'failed') return;
@@ -59,21 +68,24 @@ export function onFailPacket(state: BusState, sender: KnownNode, id: string): vo
   markFailed(state, node);
 }
 
-/** Marks the node as failed from now on, and requests a save. It tells no peer. */
+/** Flags the node as FAIL, records the time, and requests a save. Sends no packet. */
 export function markFailed(state: BusState, node: KnownNode): void {
   node.health = 'failed';
   node.failedAt = state.now;
   state.changed();
 }
 
-/** Ends the wait for a pong, and clears the node's health. A failed voter stays failed for two node timeouts. */
+/**
+ * Records a pong: clears the pending ping and the PFAIL or FAIL flag. A master with slots keeps its FAIL flag for two
+ * node timeouts.
+ */
 export function recordPong(state: BusState, node: KnownNode): void {
   node.pongAt = state.now;
   node.awaitedSince = NEVER;
   node.isUnconfirmed = false;
   if (node.health === 'ok') return;
   if (node.health === 'failed') {
-    // An election for its slots may be under way.
+    // Keep the FAIL flag for now, because an election for this master's slots may be in progress.
     if (node.isVoter && state.now - node.failedAt <= 2 * state.settings.nodeTimeoutMs) return;
     state.log('notice', `Clear FAIL state for node ${node.id}: it is reachable again.`);
     state.changed();
@@ -82,7 +94,10 @@ export function recordPong(state: BusState, node: KnownNode): void {
   state.needsView = true;
 }
 
-/** Sets `isUp` from the reachable masters and the covered slots. A master that may have been replaced comes up late. */
+/**
+ * Recomputes `isUp` (cluster_state) from the reachable masters and the slot coverage. On a master that may have been
+ * failed over, the change to `ok` is delayed (`mayBeReplaced`).
+ */
 export function updateClusterState(state: BusState): void {
   const voters = state.voters();
   const reachable = voters.filter((node) => node.health === 'ok');
@@ -100,8 +115,8 @@ function servesAllSlots(voters: KnownNode[]): boolean {
 }
 
 /**
- * Returns true while this master, after it was down or cut off, must take no writes: the others need time to tell it
- * about a successor.
+ * Returns true while this master must not accept writes after a restart or a partition. The delay gives the other nodes
+ * time to inform it of a failover.
  */
 function mayBeReplaced(state: BusState, reachable: KnownNode[]): boolean {
   const rejoinMs = Math.min(Math.max(state.settings.nodeTimeoutMs, MIN_REJOIN_MS), MAX_REJOIN_MS);

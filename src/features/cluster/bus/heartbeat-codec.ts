@@ -1,4 +1,4 @@
-/** Encodes and decodes the body of PING, PONG and MEET: entries of gossip, then extensions. */
+/** Encodes and decodes the body of PING, PONG and MEET packets: gossip entries, followed by ping extensions. */
 import type { Extensions, Gossip } from './packet.ts';
 import { demand, ID_BYTES, readAddress, readId, readLong, readName, writeAddress, writeLong } from './packet-fields.ts';
 
@@ -6,8 +6,8 @@ export const GOSSIP_BYTES = 104;
 const AT = { pingSent: 40, pongReceived: 44, ip: 48, mainPort: 94, busPort: 96, flags: 98, otherPort: 100 };
 
 /**
- * Redis 8 and Valkey give the numbers from 4 on different meanings. They are skipped, except for the zone, which only
- * Valkey has.
+ * The type numbers of ping extensions. Redis 8 and Valkey assign different meanings to types 4 and above. The decoder
+ * skips those types, except for the availability zone, which only Valkey uses.
  */
 const EXTENSION = { hostname: 0, humanName: 1, forgotten: 2, groupId: 3, zone: 8 };
 const EXTENSION_HEAD = 8;
@@ -23,7 +23,9 @@ export function decodeGossip(bytes: Buffer, isTls: boolean): Gossip {
   };
 }
 
-/** Returns a new buffer of GOSSIP_BYTES. With `isTls` the main port is the TLS port. */
+/**
+ * Encodes a gossip entry into a new buffer of GOSSIP_BYTES. With `isTls`, the primary port field contains the TLS port.
+ */
 export function encodeGossip(gossip: Gossip, isTls: boolean): Buffer {
   const bytes = Buffer.alloc(GOSSIP_BYTES);
   bytes.write(gossip.id, 'latin1');
@@ -34,7 +36,7 @@ export function encodeGossip(gossip: Gossip, isTls: boolean): Buffer {
   return bytes;
 }
 
-/** Decodes `bytes`, which must be exactly `count` extensions. */
+/** Decodes ping extensions. Throws MalformedPacket unless `bytes` contains exactly `count` extensions. */
 export function decodeExtensions(bytes: Buffer, count: number): Extensions {
   const found: Extensions = { hostname: '', humanName: '', zone: '', groupId: '', forgotten: [] };
   let at = 0;
@@ -58,7 +60,9 @@ export function decodeExtensions(bytes: Buffer, count: number): Extensions {
   return found;
 }
 
-/** Returns one buffer for each extension, padded to a multiple of 8 bytes. Empty texts are left out. */
+/**
+ * Returns one buffer for each extension, padded to a multiple of 8 bytes. Extensions whose string is empty are omitted.
+ */
 export function encodeExtensions({ hostname, humanName, zone, groupId, forgotten }: Extensions): Buffer[] {
   const all: Buffer[] = [];
   if (hostname !== '') all.push(extension(EXTENSION.hostname, hostname, 1));

@@ -1,4 +1,4 @@
-/** Finds the sender of a packet, and passes the packet to the part that it concerns. */
+/** Identifies the sender of a received packet, and dispatches the packet by type. */
 import type { BusState } from './bus-state.ts';
 import { onVote, onVoteRequest } from './elections.ts';
 import { onFailPacket, recordPong } from './failure-detection.ts';
@@ -9,7 +9,9 @@ import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onS
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
 
-/** Handles a packet that has come on `link`, which it may close. Of a stranger's packets only PING and MEET count. */
+/**
+ * Handles a packet received on `link`, and may close that link. From an unknown node, only PING and MEET are processed.
+ */
 export function onPacket(state: BusState, link: Link, packet: Packet): void {
   const { type, header } = packet;
   if (link.node?.dialled === link) {
@@ -17,13 +19,14 @@ export function onPacket(state: BusState, link: Link, packet: Packet): void {
     if (!link.isUp || link.node.id !== header.sender) return;
   } else if (link.node !== null && link.node.id !== header.sender) return closeLink(state, link);
 
-  // A stranger gets a pong, but only MEET makes it a member. So two clusters do not merge by accident.
+  // An unknown sender gets a PONG, but only MEET adds it to the cluster. This prevents two clusters from merging by
+  // accident.
   const sender = state.find(header.sender);
   if (sender !== undefined && sender !== state.myself) onMemberPacket(state, sender, link, packet);
   else if (sender === undefined && type === 'meet') onStrangerMeet(state, addressOf(header, link));
   if (type !== 'ping' && type !== 'meet') return;
   if (link.id < 0) learnOwnIp(state, link, type === 'meet');
-  // The pong follows any UPDATE, so a master that returns hears of its successor before it counts this node as
+  // Send the PONG after any UPDATE, so that a master that rejoins learns of its successor before it counts this node as
   // reachable.
   answerPing(state, link);
 }
@@ -64,15 +67,15 @@ function onHeartbeat(state: BusState, sender: KnownNode, link: Link, packet: Hea
   const isAnswer = link === sender.dialled && packet.type === 'pong';
   if (isAnswer) recordPong(state, sender);
   if (link === sender.accepted) moveTo(state, sender, addressOf(packet.header, link));
-  // Gossip comes first, because it may name the sender's master.
+  // Process the gossip section first, because it may introduce the sender's master.
   for (const entry of packet.gossip) learnGossip(state, sender, entry);
   learnClaim(state, sender, packet.header, link, isAnswer ? (link.pings.shift() ?? NEVER) : NEVER);
   learnDetails(state, sender, packet);
 }
 
 /**
- * Stores a node's offset. Returns true if a replica has reached or left offset 0, where it has no data and clients are
- * not sent to it.
+ * Stores a node's replication offset. Returns true if a replica's offset has changed to or from 0. At offset 0 a
+ * replica has no data, and is not advertised to clients.
  */
 export function recordOffset(state: BusState, node: KnownNode, offset: number): boolean {
   const isNews = !node.isMaster && (offset === 0) !== (node.offset === 0);

@@ -1,4 +1,7 @@
-/** What this node knows about a node of the cluster, itself included. Times are those of BusState.now. */
+/**
+ * This node's record of a cluster node, which may be this node itself (clusterNode in Redis). Times are on the clock of
+ * `BusState.now`.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { LinkId } from './bus-types.ts';
 import { type Address, FLAG } from './packet.ts';
@@ -12,65 +15,75 @@ export function sameAddress(a: Address, b: Address): boolean {
   return a.ip === b.ip && a.port === b.port && a.tlsPort === b.tlsPort && a.busPort === b.busPort;
 }
 
-/** Two nodes have two links. Each sends on the one that it has dialled, and answers on the other. */
+/**
+ * A cluster bus connection. Each pair of nodes has two links: a node sends requests on its outbound (`dialled`) link,
+ * and replies on its inbound (`accepted`) link.
+ */
 export interface Link {
   readonly id: LinkId;
   readonly createdAt: number;
-  /** The peer, or null if the link was accepted and no known node has sent on it yet. */
+  /** The peer, or null for an inbound link on which no known node has sent a packet yet. */
   node: KnownNode | null;
   isUp: boolean;
   remoteIp: string;
   localIp: string;
-  /** The times at which the unanswered pings left, oldest first. */
+  /** The send times of the unanswered pings, oldest first. */
   readonly pings: number[];
-  /** A ping came while this node was stuck. */
+  /** True if a PING arrived while this node was stalled, so the PONG has not been sent yet. */
   owesPong: boolean;
   hasGossiped: boolean;
 }
 
-/** Begins as a healthy master without slots or links. A time of NEVER means that the event has not happened. */
+/** A new node is a healthy master without slots or links. A time of NEVER means that the event has not occurred. */
 export class KnownNode {
   id: string;
-  /** The id of its group. Redis 7.0 announces none; the node's id then stands in. */
+  /**
+   * The ID that a master shares with its replicas (the shard ID in Redis). Redis 7.0 announces none, so the node ID is
+   * used instead.
+   */
   groupId: string;
   address: Address;
   hostname = '';
   humanName = '';
   zone = '';
   knowsExtensions = false;
-  /** The running handshake. While it is set, `id` is made up. `greeting` is the packet that opens its link. */
+  /**
+   * The handshake in progress, or null. During the handshake, `id` is a random placeholder. `greeting` is the type of
+   * the first packet on the link.
+   */
   handshake: { greeting: 'meet' | 'ping'; startedAt: number } | null = null;
 
   isMaster = true;
   master: KnownNode | null = null;
-  /** The highest epoch that it had as a master. */
+  /** The node's configEpoch: the highest epoch that it had as a master. */
   epoch = 0;
   slots: SlotRange[] = [];
   /**
-   * The part of `slots` that it no longer claims. Clients go there until another master claims them, with any epoch.
+   * The subset of `slots` that the node no longer claims. Clients are still redirected to the node until another master
+   * claims these slots, with any configEpoch.
    */
   released: SlotRange[] = [];
-  /** The time at which its role or epoch last changed here. */
+  /** When this node last recorded a change of the node's role or configEpoch. */
   changedAt = NEVER;
   offset = 0;
   neverFailsOver = false;
 
   dialled: Link | null = null;
   accepted: Link | null = null;
-  /** The time since which this node has waited for a pong, over all links that it has tried. */
+  /** When this node began to wait for a pong from the node. Reconnecting does not reset the time. */
   awaitedSince = NEVER;
   pongAt = NEVER;
   packetAt = NEVER;
-  /** It is known from nodes.conf, and has not answered since the start. */
+  /** True if the node was loaded from nodes.conf and has not responded since startup. */
   isUnconfirmed = false;
   health: 'ok' | 'suspected' | 'failed' = 'ok';
   failedAt = NEVER;
-  /** The masters that cannot reach it, and when they last said so. */
+  /** Failure reports: the masters that cannot reach the node, with the time of each master's latest report. */
   readonly reports = new Map<KnownNode, number>();
 
-  /** The time at which this node last voted for one of its replicas. */
+  /** When this node last voted for one of the node's replicas. */
   votedAt = NEVER;
-  /** Spare replicas move only to masters that are meant to have one. */
+  /** True if this master is a valid target of replica migration, because it is expected to have a replica. */
   wantsReplica = false;
   orphanedAt = NEVER;
 
@@ -80,7 +93,7 @@ export class KnownNode {
     this.address = address;
   }
 
-  /** The master of its group. */
+  /** The node's master, or the node itself if it is a master or its master is unknown. */
   get head(): KnownNode {
     return this.master ?? this;
   }

@@ -1,4 +1,4 @@
-/** Keeps a link to each peer, and pings over it. */
+/** Maintains an outbound link to each peer, and sends pings on it. */
 import type { BusState } from './bus-state.ts';
 import type { LinkId } from './bus-types.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
@@ -22,16 +22,22 @@ function addLink(state: BusState, id: LinkId, node: KnownNode | null): Link {
   return link;
 }
 
-/** Asks the driver for a new link to the node, if that has an address. The wait for a pong begins in any case. */
+/**
+ * Asks the driver to open an outbound link to the node, if the node has an address. Starts the pong timeout in either
+ * case.
+ */
 export function dial(state: BusState, node: KnownNode): void {
-  // A node that cannot be dialled must time out like one that does not answer.
+  // A node that cannot be connected to must time out like a node that does not respond.
   awaitPong(state, node);
   if (!node.hasAddress) return;
   node.dialled = addLink(state, ++state.lastLink, node);
   state.outputs.push({ type: 'dial', link: node.dialled.id, ip: node.address.ip, port: node.address.busPort });
 }
 
-/** Notes an open connection. A negative id adds an accepted link; a dialled link gets its first ping. */
+/**
+ * Handles an established connection. A negative ID registers a new inbound link. On an outbound link, the first ping is
+ * sent.
+ */
 export function onLinkUp(state: BusState, id: LinkId, remoteIp: string, localIp: string): void {
   const link = id < 0 ? addLink(state, id, null) : state.links.get(id);
   if (link === undefined) return;
@@ -43,7 +49,7 @@ export function onLinkUp(state: BusState, id: LinkId, remoteIp: string, localIp:
   ping(state, link.node);
 }
 
-/** Forgets a link without telling the driver. An unknown id is ignored. */
+/** Removes a link from the state without emitting a `close` output. An unknown ID is ignored. */
 export function onLinkDown(state: BusState, id: LinkId): void {
   const link = state.links.get(id);
   if (link === undefined) return;
@@ -56,7 +62,7 @@ export function onLinkDown(state: BusState, id: LinkId): void {
   link.isUp = false;
 }
 
-/** Forgets a link at once, and has the driver close it. Does nothing for null. */
+/** Removes a link from the state immediately, and asks the driver to close it. Does nothing for null. */
 export function closeLink(state: BusState, link: Link | null): void {
   if (link === null) return;
   onLinkDown(state, link.id);
@@ -64,8 +70,8 @@ export function closeLink(state: BusState, link: Link | null): void {
 }
 
 /**
- * Assigns an accepted link to a peer and closes the older one. A peer dials again only after it has given up its older
- * link.
+ * Makes `link` the peer's inbound link, and closes the previous inbound link. A peer reconnects only after it has
+ * abandoned its previous link.
  */
 export function bindAccepted(state: BusState, link: Link, node: KnownNode): void {
   closeLink(state, node.accepted);
@@ -77,41 +83,48 @@ function awaitPong(state: BusState, node: KnownNode): void {
   if (node.awaitedSince === NEVER) node.awaitedSince = state.now;
 }
 
-/** Sends PING, or the greeting of a handshake, on the dialled link. The node is awaited even if nothing can leave. */
+/**
+ * Sends PING, or the first packet of a handshake, on the outbound link. Starts the pong timeout even if the packet
+ * cannot be sent.
+ */
 export function ping(state: BusState, node: KnownNode): void {
   awaitPong(state, node);
   sendHeartbeat(state, node.dialled, node.handshake?.greeting ?? 'ping');
 }
 
-/** Sends a pong on the link. While this node is stuck, the pong is owed instead (`answerOwedPings`). */
+/** Sends a PONG on the link. While this node is stalled, the PONG is deferred instead (`answerOwedPings`). */
 export function answerPing(state: BusState, link: Link): void {
   link.owesPong = state.facts.isStuck;
   sendHeartbeat(state, link, 'pong');
 }
 
 /**
- * Answers the pings that came while this node was stuck. Redis sends no second ping on a link before the first has its
- * answer.
+ * Sends the PONGs that were deferred while this node was stalled. They are required because Redis sends no second PING
+ * on a link until the first is answered.
  */
 export function answerOwedPings(state: BusState): void {
   for (const link of state.links.values()) if (link.owesPong) answerPing(state, link);
 }
 
 /**
- * Returns how long an awaited node has sent nothing. Any packet counts: a pong may wait behind many published messages.
+ * Returns the milliseconds without any packet from a node whose pong is pending, or 0 if none is pending. Any packet
+ * counts, because a pong may be queued after many pub/sub messages.
  */
 export function silenceOf(node: KnownNode, now: number): number {
   return node.awaitedSince === NEVER ? 0 : now - Math.max(node.awaitedSince, node.packetAt);
 }
 
-/** Dials, replaces a silent link, or pings, whichever is due. Silence is measured up to the time `heardUntil`. */
+/**
+ * Connects to the node, replaces an unresponsive link, or sends a ping, whichever is due. Timeouts are evaluated at the
+ * time `heardUntil`.
+ */
 export function tendLink(state: BusState, node: KnownNode, heardUntil: number): void {
   const { now } = state;
   const timeout = state.settings.nodeTimeoutMs;
   const link = node.dialled;
   if (link === null) return dial(state, node);
   if (heardUntil - link.createdAt > timeout && (!link.isUp || silenceOf(node, heardUntil) > timeout / 2)) {
-    // The fault may be in the link alone.
+    // Reconnect, because only the connection may be broken while the node is healthy.
     closeLink(state, link);
     return dial(state, node);
   }
@@ -119,7 +132,10 @@ export function tendLink(state: BusState, node: KnownNode, heardUntil: number): 
   if (now - lastAt > timeout / 2) ping(state, node);
 }
 
-/** Pings the quietest peer once a second. This keeps gossip moving when the node timeout is long. */
+/**
+ * Once a second, pings the peer whose last packet is the oldest. This keeps gossip spreading when the node timeout is
+ * long.
+ */
 export function sendExtraPing(state: BusState): void {
   if (state.now - state.extraPingAt < EXTRA_PING_MS) return;
   state.extraPingAt = state.now;

@@ -1,6 +1,6 @@
 /**
- * CLUSTER FAILOVER: the master holds its writes and names its final offset. The replica asks for votes when it has
- * reached that.
+ * Manual failover (CLUSTER FAILOVER): the master pauses writes and reports its final replication offset. The replica
+ * starts an election once it has reached that offset.
  */
 import type { BusState } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
@@ -8,12 +8,12 @@ import { headerOf, sendNews, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 
 /**
- * The replica gives up after this time. The master waits twice as long, so that the news of a late win still finds it
- * paused.
+ * The replica aborts a manual failover after this time. The master stays paused twice as long, so that it is still
+ * paused when it learns of an election that was won late.
  */
 const ATTEMPT_MS = 5000;
 
-/** Starts a manual failover on the replica. With `isForced` it does not ask the master. */
+/** Starts a manual failover on the replica. With `isForced` (FAILOVER FORCE), the master is not asked to pause. */
 export function startManualFailover(state: BusState, master: KnownNode, isForced: boolean): void {
   state.manualFailover = { endsAt: state.now + ATTEMPT_MS, isForced, offset: null };
   state.election = null;
@@ -21,7 +21,10 @@ export function startManualFailover(state: BusState, master: KnownNode, isForced
   if (!isForced) sendTo(state, master, { type: 'mfstart', header: headerOf(state) });
 }
 
-/** Stores the offset that this replica must reach, if the header is from its paused master. The offset only rises. */
+/**
+ * Stores the offset that this replica must reach, if the header comes from its paused master. The stored offset never
+ * decreases.
+ */
 export function recordFinalOffset(state: BusState, sender: KnownNode, { isPaused, offset }: Header): void {
   const attempt = state.manualFailover;
   if (attempt === null || !isPaused || sender !== state.myself.master || offset <= (attempt.offset ?? -1)) return;
@@ -29,19 +32,26 @@ export function recordFinalOffset(state: BusState, sender: KnownNode, { isPaused
   state.log('notice', `Received replication offset for paused master manual failover: ${offset}`);
 }
 
-/** Returns true while a manual failover runs that is forced, or whose replica is at the master's final offset. */
+/**
+ * Returns true if a manual failover is in progress and may start its election: it is forced, or this replica has
+ * reached the master's final offset.
+ */
 export function isManualFailoverReady({ manualFailover: attempt, facts, now }: BusState): boolean {
   if (attempt === null || now > attempt.endsAt) return false;
-  // A replica that never had a sync is at offset 0, and so is a master that never had a replica.
+  // Equal offsets are not enough: a replica that never synchronized is at offset 0, and so is a master that never had a
+  // replica.
   return attempt.isForced || (attempt.offset === facts.offset && facts.masterSilenceMs < Infinity);
 }
 
-/** Returns true on a replica that knows its paused master's final offset, and has no election yet. */
+/** Returns true if this replica has received its paused master's final offset and has not scheduled an election yet. */
 export function isCatchingUp(state: BusState): boolean {
   return state.manualFailover !== null && state.manualFailover.offset !== null && state.election === null;
 }
 
-/** Handles MFSTART: has the driver pause writes. It is ignored unless this node serves as the master of `replica`. */
+/**
+ * Handles MFSTART: asks the driver to pause writes. The packet is ignored unless this node is currently serving as the
+ * master of `replica`.
+ */
 export function onPauseRequest(state: BusState, replica: KnownNode): void {
   if (replica.master !== state.myself || !state.myself.isMaster || state.following !== null) return;
   state.pause = { id: ++state.lastPause, startedAt: state.now, replica, offset: null };
@@ -50,7 +60,10 @@ export function onPauseRequest(state: BusState, replica: KnownNode): void {
   state.outputs.push({ type: 'pause', pause: state.pause.id });
 }
 
-/** Tells the replica the offset at which writes have stopped, unless the pause `id` is over or has taken too long. */
+/**
+ * Sends the replica the offset at which writes stopped. Does nothing if the pause `id` has ended, or took longer than
+ * ATTEMPT_MS to take effect.
+ */
 export function onPaused(state: BusState, id: number, offset: number): void {
   if (state.pause?.id !== id) return;
   if (state.now > state.pause.startedAt + ATTEMPT_MS) return;
@@ -58,7 +71,10 @@ export function onPaused(state: BusState, id: number, offset: number): void {
   sendNews(state, [state.pause.replica]);
 }
 
-/** Ends a manual failover that has timed out, on either side. A paused master repeats its offset to the replica. */
+/**
+ * Aborts a manual failover that has timed out, on the master or the replica. Otherwise, a paused master resends its
+ * offset to the replica.
+ */
 export function tendManualFailover(state: BusState): void {
   const { pause, manualFailover, now } = state;
   const endsAt = pause === null ? (manualFailover?.endsAt ?? Infinity) : pause.startedAt + 2 * ATTEMPT_MS;
@@ -66,9 +82,11 @@ export function tendManualFailover(state: BusState): void {
     state.log('warning', 'Manual failover timed out.');
     state.pause = state.manualFailover = null;
   } else if (pause !== null && pause.offset !== null) {
-    // A later attempt must not rely on a pause that ends before it does.
+    // After ATTEMPT_MS, stop advertising the pause: a later failover attempt must not rely on a pause that ends before
+    // the attempt does.
     const isLate = now > pause.startedAt + ATTEMPT_MS;
-    // The stream can still grow: by a message that needs no latch, or by the keys of a lost slot.
+    // The replication stream can still grow during the pause: by a pub/sub message, which needs no latch, or by the
+    // deletion of a lost slot's keys.
     pause.offset = isLate ? null : Math.max(pause.offset, state.facts.offset);
     sendNews(state, [pause.replica]);
   }

@@ -1,4 +1,4 @@
-/** How nodes join, change their address and leave. */
+/** Cluster membership: handshakes, gossip, address changes and CLUSTER FORGET. */
 import type { BusState } from './bus-state.ts';
 import { recordReport } from './failure-detection.ts';
 import { KnownNode, type Link, NEVER, NO_ADDRESS, sameAddress } from './known-node.ts';
@@ -8,9 +8,12 @@ import { type Address, FLAG, type Gossip, type Header, type Heartbeat } from './
 export const FORGET_SECONDS = 60;
 const MIN_HANDSHAKE_MS = 1000;
 const CLOCK_TOLERANCE_MS = 500;
-/** Packets add no nodes and bans beyond this. One heartbeat can name more nodes than the tables of the workers hold. */
+/**
+ * Limit on the nodes, and on the blacklist entries, that received packets may add. A single heartbeat can list more
+ * nodes than the workers' tables can store.
+ */
 const MAX_NODES = 4096;
-/** Anybody can send MEET, and each handshake costs a socket and a view. */
+/** Limit on concurrent handshakes. Any host can send MEET, and each handshake costs a socket and a new view. */
 const MAX_HANDSHAKES = 1024;
 
 function addPeer(state: BusState, node: KnownNode): void {
@@ -19,7 +22,10 @@ function addPeer(state: BusState, node: KnownNode): void {
   dial(state, node);
 }
 
-/** Removes a node with its links, reports and open slots. Unlike `forget`, it lets gossip bring the node back. */
+/**
+ * Removes a node with its links, failure reports and open slots. Unlike `forget`, it does not blacklist the node, so
+ * gossip can add it again.
+ */
 export function removePeer(state: BusState, node: KnownNode): void {
   closeLink(state, node.dialled);
   closeLink(state, node.accepted);
@@ -33,7 +39,10 @@ export function removePeer(state: BusState, node: KnownNode): void {
   state.changed();
 }
 
-/** Removes a node, and bans its id from gossip for at least `seconds`. Does nothing for this node and its master. */
+/**
+ * Removes a node, and blacklists its ID for at least `seconds` so that gossip cannot add it again. Does nothing for
+ * this node and its master.
+ */
 export function forget(state: BusState, id: string, seconds: number): void {
   const node = state.find(id);
   if (node === state.myself || node === state.myself.master) return;
@@ -41,12 +50,15 @@ export function forget(state: BusState, id: string, seconds: number): void {
   if (node !== undefined) removePeer(state, node);
 }
 
-/** Lets gossip bring back the forgotten nodes whose time is over. */
+/** Removes expired entries from the blacklist, so that gossip can add those nodes again. */
 export function endBans(state: BusState): void {
   for (const [id, until] of state.forgotten) if (until < state.now) state.forgotten.delete(id);
 }
 
-/** Adds and dials a peer with a made-up id, unless a handshake with this address is running. */
+/**
+ * Adds a peer with a random placeholder ID and connects to it, unless a handshake with this address is already in
+ * progress.
+ */
 export function startHandshake(state: BusState, address: Address, greeting: 'meet' | 'ping'): void {
   if (state.nodes().some((node) => node.handshake !== null && sameAddress(node.address, address))) return;
   const node = new KnownNode(state.newId(), address);
@@ -60,14 +72,21 @@ export function onStrangerMeet(state: BusState, address: Address): void {
   if (handshakes < MAX_HANDSHAKES && state.peers.size < MAX_NODES) startHandshake(state, address, 'ping');
 }
 
-/** Returns true if by `heardUntil` the node's handshake has lasted longer than both the node timeout and a second. */
+/**
+ * Returns true if, at the time `heardUntil`, the node's handshake has lasted longer than both the node timeout and one
+ * second.
+ */
 export function isHandshakeOverdue(state: BusState, { handshake }: KnownNode, heardUntil: number): boolean {
   return (
     handshake !== null && heardUntil - handshake.startedAt > Math.max(state.settings.nodeTimeoutMs, MIN_HANDSHAKE_MS)
   );
 }
 
-/** Learns from a heartbeat on a dialled link who listens at the address. If that is not `node`, the link is closed. */
+/**
+ * Verifies the sender ID of a PONG on an outbound link. During a handshake, it replaces the placeholder ID, or removes
+ * `node` if the sender is already known. Otherwise, if the sender is not `node`, it clears the node's address and
+ * closes the link.
+ */
 export function identify(state: BusState, node: KnownNode, link: Link, header: Header): void {
   if (node.handshake === null) {
     if (node.id === header.sender) return;
@@ -89,12 +108,12 @@ export function identify(state: BusState, node: KnownNode, link: Link, header: H
   state.changed();
 }
 
-/** Returns the sender's address. If the header names no IP address, that of the link's other end stands in. */
+/** Returns the sender's address. If the header contains no IP address, the remote address of the link is used. */
 export function addressOf({ address }: Header, link: Link): Address {
   return { ip: address.ip || link.remoteIp, port: address.port, tlsPort: address.tlsPort, busPort: address.busPort };
 }
 
-/** Changes a node's address. The dialled link is closed if the IP address or the bus port differs. */
+/** Changes a node's address. Closes the outbound link if the IP address or the bus port has changed. */
 export function moveTo(state: BusState, node: KnownNode, address: Address): void {
   if (sameAddress(node.address, address)) return;
   if (address.ip !== node.address.ip || address.busPort !== node.address.busPort) closeLink(state, node.dialled);
@@ -105,11 +124,12 @@ export function moveTo(state: BusState, node: KnownNode, address: Address): void
 }
 
 /**
- * Learns this node's address from a link. Without cluster-announce-ip, it is the one at which others reach the node.
+ * Updates this node's own IP address from an inbound link. Without cluster-announce-ip, the node uses the local address
+ * at which other nodes reach it.
  */
 export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
   const { address, isUnconfirmed } = state.myself;
-  // The address in nodes.conf is wrong if the node has moved while it was down.
+  // An address loaded from nodes.conf is checked once, because it is wrong if the node was moved while it was down.
   if (!isMeet && address.ip !== '' && !isUnconfirmed) return;
   state.myself.isUnconfirmed = false;
   if (state.settings.address.ip !== '' || address.ip === link.localIp) return;
@@ -118,11 +138,15 @@ export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
   state.changed();
 }
 
-/** Takes the sender's names, zone, group and no-failover flag from a heartbeat, and forgets the nodes that it bans. */
+/**
+ * Copies the sender's hostname, node name, zone, group ID and nofailover flag from a heartbeat, and forgets the nodes
+ * on the sender's blacklist.
+ */
 export function learnDetails(state: BusState, sender: KnownNode, { header, extensions }: Heartbeat): void {
   sender.knowsExtensions = (header.flags & FLAG.extensions) !== 0;
   update(state, sender, 'neverFailsOver', (header.flags & FLAG.noFailover) !== 0);
-  // Redis 7.2 leaves all extensions out until it knows that the receiver reads them.
+  // Redis 7.2 omits all extensions until it knows that the receiver supports them, so a missing extension does not
+  // always mean an empty value.
   const isComplete = extensions.groupId !== '' || !sender.knowsExtensions;
   if (isComplete || extensions.hostname !== '') update(state, sender, 'hostname', extensions.hostname);
   if (isComplete) update(state, sender, 'humanName', extensions.humanName);
@@ -139,7 +163,8 @@ function update<Key extends keyof KnownNode>(state: BusState, node: KnownNode, k
 }
 
 /**
- * Applies one entry: adds an unknown node, or takes a master's report, a newer pong or a new address of a known one.
+ * Applies one gossip entry. An unknown node is added. For a known node, it records the sending master's failure report,
+ * a newer pong time, or a new address.
  */
 export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): void {
   if (entry.id === state.myself.id) return;
@@ -159,7 +184,10 @@ export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): 
   else if (hasAddress && !node.dialled?.isUp) moveTo(state, node, entry.address);
 }
 
-/** Adopts a pong that another node got, which saves a ping. In a large cluster pings are most of the traffic. */
+/**
+ * Adopts the pong time that another node reports, which postpones this node's own ping. In a large cluster, pings are
+ * most of the bus traffic.
+ */
 function adoptPong(state: BusState, node: KnownNode, pongAt: number): void {
   if (node.awaitedSince !== NEVER || node.reports.size > 0 || pongAt > state.now + CLOCK_TOLERANCE_MS) return;
   node.pongAt = Math.max(node.pongAt, Math.min(pongAt, state.now));

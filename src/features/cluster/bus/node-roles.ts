@@ -1,10 +1,12 @@
-/** The changes of roles, owners and epochs. Packets, elections and commands all go through these. */
+/**
+ * Changes of node roles, slot ownership and epochs. Packet handlers, elections and commands all use these functions.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
 import { hasSlot, intersect, subtract, union } from './slot-ranges.ts';
 
-/** Gives the slots to `owner`. If that is null, they have no owner afterwards. */
+/** Assigns the slots to `owner`, or marks them as unassigned if `owner` is null. */
 export function assignSlots(state: BusState, slots: SlotRange[], owner: KnownNode | null): void {
   if (slots.length === 0) return;
   const nodes = state.nodes();
@@ -20,7 +22,7 @@ export function assignSlots(state: BusState, slots: SlotRange[], owner: KnownNod
   else state.changed();
 }
 
-/** Makes a replica a master in the same group. It gets no slots and no new epoch by that. */
+/** Changes a replica's role to master, keeping its group ID. Assigns no slots and no new configEpoch. */
 export function makeMaster(state: BusState, node: KnownNode): void {
   if (node.isMaster) return;
   node.wantsReplica = node.master !== null;
@@ -28,7 +30,9 @@ export function makeMaster(state: BusState, node: KnownNode): void {
   setRole(state, node, true, null);
 }
 
-/** Makes `node` a replica of `master`, which is null if it is unknown here. */
+/**
+ * Makes `node` a replica of `master`, and unassigns its slots. `master` is null if this node does not know that master.
+ */
 export function makeReplica(state: BusState, node: KnownNode, master: KnownNode | null): void {
   if (!node.isMaster && node.master === master) return;
   assignSlots(state, node.slots, null);
@@ -50,7 +54,7 @@ function setRole(state: BusState, node: KnownNode, isMaster: boolean, master: Kn
   state.announce();
 }
 
-/** Ends what this node has begun in its former role. */
+/** Cancels the election, manual failover and open slots that belong to this node's previous role. */
 export function abandonPlans(state: BusState): void {
   state.election = null;
   state.manualFailover = null;
@@ -59,20 +63,25 @@ export function abandonPlans(state: BusState): void {
   state.importing.clear();
 }
 
-/** Makes this node a replica of `successor`, and logs it. Slots that it still has are left without an owner. */
+/**
+ * Makes this node a replica of `successor`, and logs the change. Any slots that this node still owns become unassigned.
+ */
 export function followSuccessor(state: BusState, successor: KnownNode): void {
   state.log('notice', `Configuration change detected. Reconfiguring myself as a replica of ${successor.id}`);
   makeReplica(state, state.myself, successor);
 }
 
-/** Makes this node a master with `epoch`, and gives it the slots that `master` claims. */
+/** Promotes this node to master with the configEpoch `epoch`, and assigns it the slots that `master` claims. */
 export function replaceMaster(state: BusState, master: KnownNode, epoch: number): void {
   makeMaster(state, state.myself);
   assignSlots(state, master.claimed, state.myself);
   setOwnEpoch(state, epoch);
 }
 
-/** Sets this node's epoch, and raises the current epoch to it. The peers hear of it after the next save. */
+/**
+ * Sets this node's configEpoch, and raises currentEpoch to at least that value. The change is announced to the peers
+ * after the next save.
+ */
 export function setOwnEpoch(state: BusState, epoch: number): void {
   state.myself.epoch = epoch;
   state.seeEpoch(epoch);
@@ -80,7 +89,10 @@ export function setOwnEpoch(state: BusState, epoch: number): void {
   state.announce();
 }
 
-/** Gives this node the highest epoch that it knows of, without a vote. Returns false if it has that epoch already. */
+/**
+ * Gives this node a new configEpoch, higher than all known epochs, without consensus (CLUSTER BUMPEPOCH). Returns
+ * false, and changes nothing, if the node already has the highest epoch and no other master with slots shares it.
+ */
 export function bumpEpoch(state: BusState): boolean {
   const { myself, currentEpoch } = state;
   const isShared = state.voters().some((node) => node !== myself && node.epoch === currentEpoch);

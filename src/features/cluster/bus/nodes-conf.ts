@@ -63,7 +63,7 @@ export function parseNodesConf(text: string, isTls: boolean): ClusterConfig | nu
 }
 
 function checkWhole({ nodes, currentEpoch }: ClusterConfig): void {
-  // A file that lost its end has lost the last vote.
+  // The "vars" line comes last, so a truncated file has lost lastVoteEpoch and must be rejected.
   if (currentEpoch < 0) refuse('the line "vars currentEpoch" is missing');
   if (nodes.filter((node) => node.flags & FLAG.myself).length !== 1) refuse('exactly one node must be "myself"');
   const ids = new Set(nodes.map((node) => node.id));
@@ -110,7 +110,8 @@ function parseAddress(text: string, id: string, isTls: boolean) {
   const [endpoint, hostname = '', ...pairs] = text.split(',');
   const [, ip, main, busPort] = /^(.*):(\d+)(?:@(\d+))?$/.exec(endpoint) ?? refuse(`invalid address "${endpoint}"`);
   const fields = new Map(pairs.map((pair) => pair.split('=') as [string, string]));
-  // The port after the colon is the one that no field names. Before Redis 7.2 there were no fields.
+  // The port after the colon is whichever of the TCP and TLS ports has no auxiliary field. Before Redis 7.2 there were
+  // no auxiliary fields.
   const isMainTls = !fields.has('tls-port') && (isTls || fields.has('tcp-port'));
   return {
     ip,
@@ -119,7 +120,7 @@ function parseAddress(text: string, id: string, isTls: boolean) {
     busPort: numberOf(busPort ?? String(Number(main) + 10000), MAX_PORT),
     hostname,
     humanName: fields.get('nodename') ?? '',
-    // The file leaves zones out, because Redis does not have that field. The next heartbeat brings them.
+    // nodes.conf does not store the zone, because Redis has no such field. The node's next heartbeat supplies it.
     zone: '',
     groupId: idOf(fields.get('shard-id') ?? id),
   };

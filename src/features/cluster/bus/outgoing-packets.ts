@@ -1,14 +1,20 @@
-/** Makes and sends packets. A header shows the last saved claim, so a slow disk delays news but no heartbeat. */
+/**
+ * Builds and sends packets. Headers advertise the last saved role, epochs and slots, so a slow disk delays the
+ * propagation of changes but never a heartbeat.
+ */
 import type { BusState } from './bus-state.ts';
 import type { KnownNode, Link } from './known-node.ts';
 import { type Extensions, FLAG, type Gossip, type Header, type Heartbeat, type Packet } from './packet.ts';
 
-/** The first heartbeat of a link names more nodes, so that a new node soon knows them all. */
+/** The first heartbeat on a link contains more gossip entries, so that a new node discovers the cluster quickly. */
 const FIRST_GOSSIP = 20;
 const MIN_GOSSIP = 3;
 const MAX_ENTRIES = 4096;
 
-/** Returns this node's header. Role, epochs and slots are those of the last save, and the rest is up to date. */
+/**
+ * Returns this node's packet header. Role, epochs and slots come from the last completed save; all other fields are
+ * current.
+ */
 export function headerOf(state: BusState): Header {
   const claim = state.savedClaim;
   const finalOffset = state.pause?.offset ?? null;
@@ -27,8 +33,8 @@ export function headerOf(state: BusState): Header {
 }
 
 /**
- * Returns true if the link is up and this node is not stuck. A stuck node sends nothing, because its peers take any
- * packet as a sign of life.
+ * Returns true if the link is connected and this node is not stalled. A stalled node sends nothing, because its peers
+ * treat any packet as proof of liveness.
  */
 function canSend(state: BusState, link: Link | null): link is Link {
   return link?.isUp === true && !state.facts.isStuck;
@@ -39,12 +45,15 @@ export function send(state: BusState, link: Link | null, packet: Packet): void {
   if (canSend(state, link)) state.outputs.push({ type: 'send', links: [link.id], packet });
 }
 
-/** Works like `send`, on the dialled link if that is up, and otherwise on the accepted one. */
+/** Like `send`, but uses the node's outbound link if it is connected, and its inbound link otherwise. */
 export function sendTo(state: BusState, node: KnownNode, packet: Packet): void {
   send(state, node.dialled?.isUp ? node.dialled : node.accepted, packet);
 }
 
-/** Sends a packet on the dialled links of `to`. Nodes in a handshake, or whose link is not up, do not get it. */
+/**
+ * Sends a packet on the outbound link of each node in `to`. Skips nodes that are in a handshake or whose link is not
+ * connected.
+ */
 export function broadcast(state: BusState, packet: Packet, to: Iterable<KnownNode> = state.peers.values()): void {
   const links = [];
   for (const { dialled, handshake } of to) if (handshake === null && canSend(state, dialled)) links.push(dialled.id);
@@ -52,7 +61,8 @@ export function broadcast(state: BusState, packet: Packet, to: Iterable<KnownNod
 }
 
 /**
- * Sends a heartbeat with gossip and extensions if `canSend` allows it. The time of a PING or MEET joins `link.pings`.
+ * Sends a heartbeat with gossip and extensions, if `canSend` allows it. For PING and MEET, appends the send time to
+ * `link.pings`.
  */
 export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbeat['type']): void {
   if (!canSend(state, link)) return;
@@ -62,12 +72,14 @@ export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbea
   send(state, link, { type, header: headerOf(state), gossip, extensions: extensionsFor(state, link.node) });
 }
 
-/** Sends pongs that nobody asked for. They spread news and need no answer. */
+/**
+ * Sends unsolicited PONGs, which propagate this node's current state and need no reply (clusterBroadcastPong in Redis).
+ */
 export function sendNews(state: BusState, to: Iterable<KnownNode> = state.peers.values()): void {
   for (const node of to) if (node.handshake === null) sendHeartbeat(state, node.dialled, 'pong');
 }
 
-/** Returns gossip about all suspected nodes, and a random tenth of the others. */
+/** Returns gossip entries for all PFAIL nodes, and for a random tenth of the other nodes. */
 function gossipFor(state: BusState, link: Link): Gossip[] {
   const entries: Gossip[] = [];
   const others: KnownNode[] = [];
@@ -100,11 +112,12 @@ function extensionsFor(state: BusState, receiver: KnownNode | null): Extensions 
   if (!receiver?.knowsExtensions) return { hostname, humanName: '', zone: '', groupId: '', forgotten: [] };
   const forgotten = [];
   for (const [id, until] of state.forgotten) {
-    // The time is rounded down, or else the nodes would prolong the ban for each other without end.
+    // Round the remaining time down. Otherwise the nodes would keep extending each other's blacklist entries forever.
     const seconds = Math.floor((until - state.now) / 1000) - 1;
     if (seconds > 0 && forgotten.length < MAX_ENTRIES) forgotten.push({ id, seconds });
   }
-  // The group must fit the role in the header. If a master names the group that it is about to join, Valkey takes its
-  // next packets for those of a deposed master with an old epoch, and ignores them for ever.
+  // Send the saved group ID, so that it matches the saved role in the header. If a master advertises the group that it
+  // is about to join, Valkey treats its next packets as coming from a deposed master with a stale epoch, and ignores
+  // them forever.
   return { hostname, humanName, zone, groupId: state.savedClaim.groupId, forgotten };
 }

@@ -1,4 +1,7 @@
-/** The commands that assign and move slots. Each returns the reason if it refuses. */
+/**
+ * The CLUSTER subcommands that assign and migrate slots. Each function returns an error message, or undefined on
+ * success.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import type { BusCommand } from './bus-types.ts';
@@ -23,7 +26,7 @@ function checkSlots(state: BusState, ranges: SlotRange[], mustBeAssigned: boolea
   }
 }
 
-/** Gives unassigned slots to this master, all or none. Its epoch stays the same. */
+/** CLUSTER ADDSLOTS: assigns unassigned slots to this master, all or none. The configEpoch does not change. */
 export function addSlots(state: BusState, ranges: SlotRange[]): string | undefined {
   const refusal = checkSlots(state, ranges, false);
   if (refusal !== undefined) return refusal;
@@ -31,7 +34,7 @@ export function addSlots(state: BusState, ranges: SlotRange[]): string | undefin
   assignSlots(state, normalize(ranges), state.myself);
 }
 
-/** Leaves assigned slots without an owner in this node's view, all or none. They may be those of any node. */
+/** CLUSTER DELSLOTS: marks slots as unassigned in this node's view, all or none. The slots may belong to any node. */
 export function deleteSlots(state: BusState, ranges: SlotRange[]): string | undefined {
   const refusal = checkSlots(state, ranges, true);
   if (refusal !== undefined) return refusal;
@@ -39,13 +42,13 @@ export function deleteSlots(state: BusState, ranges: SlotRange[]): string | unde
   assignSlots(state, normalize(ranges), null);
 }
 
-/** Leaves all slots of this node without an owner. Refuses if the node has keys. */
+/** CLUSTER FLUSHSLOTS: marks all slots of this node as unassigned. Fails if the node stores keys. */
 export function flushSlots(state: BusState, hasKeys: boolean): string | undefined {
   if (hasKeys) return 'DB must be empty to perform CLUSTER FLUSHSLOTS.';
   assignSlots(state, state.myself.slots, null);
 }
 
-/** Runs a form of CLUSTER SETSLOT. A master that gives its last slot away may become a replica of the new owner. */
+/** CLUSTER SETSLOT. A master that assigns its last slot to another node may become a replica of that node. */
 export function setSlot(state: BusState, command: Extract<BusCommand, { slot: number }>): string | undefined {
   const { name, slot } = command;
   if (!state.myself.isMaster) return 'Please use SETSLOT only with masters.';
@@ -71,7 +74,7 @@ function setOwner(state: BusState, slot: number, owner: KnownNode, hasKeys: bool
   const givesAway = owner !== myself && hasSlot(myself.slots, slot);
   if (givesAway && hasKeys)
     return `Can't assign hashslot ${slot} to a different node while I still hold keys for this hash slot.`;
-  // The owner's announcement is usually here first. That saves a write of nodes.conf.
+  // Usually the new owner's announcement has already arrived. Returning early then avoids a write of nodes.conf.
   if (owner !== myself && hasSlot(owner.slots, slot) && !state.migrating.has(slot)) return;
   if (!hasKeys) state.migrating.delete(slot);
   if (owner === myself && state.importing.has(slot)) bumpEpoch(state);
@@ -80,8 +83,8 @@ function setOwner(state: BusState, slot: number, owner: KnownNode, hasKeys: bool
 }
 
 /**
- * Takes slots of the node `id` without a vote, with an epoch above `sourceEpoch` and the current one. Refuses if that
- * epoch would exceed `maxEpoch`.
+ * Claims slots of the node `id` without an election, using a configEpoch above both `sourceEpoch` and currentEpoch.
+ * Fails if that epoch would exceed `maxEpoch`.
  */
 export function takeSlots(
   state: BusState,
@@ -102,7 +105,10 @@ export function takeSlots(
   assignSlots(state, slots, state.myself);
 }
 
-/** Takes the unassigned ones of these slots, in which this master has keys. Those of peers are marked as importing. */
+/**
+ * Reconciles slot ownership with the loaded data. `ranges` are the slots in which this master stores keys. It claims
+ * the unassigned slots among them, and marks the slots of other nodes as importing.
+ */
 export function adoptSlots(state: BusState, ranges: SlotRange[]): undefined {
   if (!state.myself.isMaster) return;
   const slots = subtract(normalize(ranges), rangesOf(state.importing.keys()));

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the packets, as Redis 7 and 8 and Valkey send them. docs/internals/formats.md has the layout.
- * `isTls` is the setting tls-cluster.
+ * Encodes and decodes cluster bus packets in the format of Redis 7, Redis 8 and Valkey. docs/internals/formats.md
+ * describes the layout. `isTls` is the setting tls-cluster.
  */
 import { decodeExtensions, decodeGossip, encodeExtensions, encodeGossip, GOSSIP_BYTES } from './heartbeat-codec.ts';
 import { FLAG, type Header, type Heartbeat, PACKET_TYPES, type Packet } from './packet.ts';
@@ -18,14 +18,14 @@ import {
   writeSlots,
 } from './packet-fields.ts';
 
-/** The size of the signature and the length. */
+/** The size of the packet prefix: the signature and the total length. */
 export const PREFIX_BYTES = 8;
 /** The offset at which the sender's id ends. */
 export const SENDER_END = 80;
 const SIGNATURE = 0x52436d62; // These are the letters "RCmb".
 const VERSION = 1;
 const HEADER_BYTES = 2256;
-/** The size of a published message with a channel and a text of 512 MiB each. */
+/** The maximum packet size: a PUBLISH packet whose channel and message are 512 MiB each. */
 const MAX_BYTES = HEADER_BYTES + 8 + 2 ** 30;
 const UPDATE_BYTES = 8 + ID_BYTES + BITMAP_BYTES;
 
@@ -51,13 +51,15 @@ const AT = {
 };
 const MARK = { paused: 1, forced: 2, extensions: 4 };
 
-/** Returns a packet's length from its first PREFIX_BYTES, or -1 if the peer does not speak the protocol. */
+/**
+ * Returns a packet's total length, read from its first PREFIX_BYTES, or -1 if the signature or the length is invalid.
+ */
 export function packetLength(bytes: Buffer): number {
   const length = bytes.readUInt32BE(AT.length);
   return bytes.readUInt32BE(0) === SIGNATURE && length >= HEADER_BYTES && length <= MAX_BYTES ? length : -1;
 }
 
-/** Returns the sender's node id from the first SENDER_END bytes of a packet. It need not be a valid id. */
+/** Returns the sender's node ID from the first SENDER_END bytes of a packet. The ID is not validated. */
 export function senderOf(bytes: Buffer): string {
   return bytes.toString('latin1', AT.sender, SENDER_END);
 }
@@ -131,7 +133,8 @@ function decodeHeartbeat(type: Heartbeat['type'], header: Header, bytes: Buffer,
   const isMarked = (bytes[AT.marks] & MARK.extensions) !== 0;
   const count = isMarked ? bytes.readUInt16BE(AT.extensionCount) : 0;
   const extensions = decodeExtensions(bytes.subarray(gossipEnd), count);
-  // Only Valkey and Skein send the flag. Redis 7.0 sets the mark only with a hostname; later versions always set it.
+  // Infer FLAG.extensions for Redis, because only Valkey and Skein send that flag. Redis 7.0 sets MARK.extensions only
+  // when it sends a hostname; later versions always set it.
   if (isMarked && (count === 0 || extensions.groupId !== '')) header.flags |= FLAG.extensions;
   return { type, header, gossip, extensions };
 }

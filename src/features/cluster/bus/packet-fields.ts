@@ -8,7 +8,7 @@ export const ID_BYTES = 40;
 export const BITMAP_BYTES = SLOTS / 8;
 const IP_BYTES = 46;
 
-/** Says that the bytes of a peer break the format. It has no message. */
+/** Thrown when a received packet violates the format. It carries no message. */
 export class MalformedPacket extends Error {}
 
 /** Throws MalformedPacket unless the condition holds. */
@@ -16,14 +16,16 @@ export function demand(isWellFormed: boolean): void {
   if (!isWellFormed) throw new MalformedPacket();
 }
 
-/** Returns the node id in the ID_BYTES from `at` on. Throws MalformedPacket if they are none. */
+/** Reads a node ID of ID_BYTES at offset `at`. Throws MalformedPacket if the bytes are not a valid ID. */
 export function readId(bytes: Buffer, at: number): string {
   const id = bytes.toString('latin1', at, at + ID_BYTES);
   demand(isNodeId(id));
   return id;
 }
 
-/** Reads text up to a zero byte. A name that would damage nodes.conf counts as absent. */
+/**
+ * Reads a NUL-terminated string. Returns '' if the terminator is missing, or if the string would corrupt nodes.conf.
+ */
 export function readName(field: Buffer): string {
   const end = field.subarray(0, 256).indexOf(0);
   const name = end < 0 ? '' : field.toString('latin1', 0, end);
@@ -43,7 +45,7 @@ export function writeLong(bytes: Buffer, at: number, value: number): void {
   bytes.writeUInt32BE(value >>> 0, at + 4);
 }
 
-/** Returns the set in a bitmap of BITMAP_BYTES, in which slot 0 is the lowest bit of the first byte. */
+/** Decodes a slot bitmap of BITMAP_BYTES into ranges. Slot 0 is the lowest bit of the first byte. */
 export function readSlots(bytes: Buffer, at: number): SlotRange[] {
   const set: SlotRange[] = [];
   let first = -1;
@@ -63,7 +65,7 @@ export function readSlots(bytes: Buffer, at: number): SlotRange[] {
   return set;
 }
 
-/** A cache of bitmaps, because each published message carries the same set again. */
+/** Caches encoded slot bitmaps, because the header of every pub/sub packet repeats the same slot set. */
 const bitmaps = new WeakMap<SlotRange[], Uint8Array>();
 
 /** Writes a bitmap of BITMAP_BYTES. It is cached by the identity of `set`, which must never change afterwards. */
@@ -77,7 +79,7 @@ export function writeSlots(bytes: Buffer, at: number, set: SlotRange[]): void {
   bytes.set(bitmap, at);
 }
 
-/** The offsets of the parts of an address. With tls-cluster the main port is the TLS port. */
+/** The byte offsets of the fields of an address. With tls-cluster, `mainPort` contains the TLS port. */
 interface AddressLayout {
   ip: number;
   mainPort: number;
@@ -95,7 +97,7 @@ export function readAddress(bytes: Buffer, at: AddressLayout, isTls: boolean): A
   };
 }
 
-/** Writes an address. The IP address is cut at 45 bytes, so that a zero byte follows it. */
+/** Writes an address. The IP address is truncated to 45 bytes, so that it is always NUL-terminated. */
 export function writeAddress(bytes: Buffer, at: AddressLayout, isTls: boolean, address: Address): void {
   bytes.write(address.ip, at.ip, IP_BYTES - 1, 'latin1');
   bytes.writeUInt16BE(address.port, isTls ? at.otherPort : at.mainPort);

@@ -1,4 +1,4 @@
-/** The packets of the cluster bus as values. packet-codec.ts has their bytes. */
+/** The decoded form of cluster bus packets. packet-codec.ts defines their binary encoding. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
 /** The packet types, indexed by their number on the wire, with the names that CLUSTER INFO uses. */
@@ -20,43 +20,43 @@ export const PACKET_TYPES = [
 export const FLAG = {
   master: 1,
   replica: 2,
-  /** This node gets no answer from it (PFAIL). */
+  /** PFAIL: this node gets no response from the flagged node. */
   suspected: 4,
-  /** A majority of the masters gets no answer from it (FAIL). */
+  /** FAIL: a majority of the masters gets no response from the flagged node. */
   failed: 8,
   myself: 16,
   handshake: 32,
   noAddress: 64,
   noFailover: 512,
   /**
-   * This flag of a header means that the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of
-   * them.
+   * In a header: the sender supports the ping extensions of Redis 7.2. They are sent only to such nodes, because Redis
+   * 7.0 logs a warning for each one.
    */
   extensions: 1024,
 } as const;
 
 export const isNodeId = (text: string): boolean => /^[0-9a-z]{40}$/.test(text);
 
-/** Returns true if an address or a name can stand in a line of nodes.conf. */
+/** Returns true if an address or a name contains only characters that are safe in a line of nodes.conf. */
 export const isPlainName = (text: string): boolean => /^[!-~]{0,255}$/.test(text) && !/[,="'\\@]/.test(text);
 
 export interface Address {
   /** The IP address, or '' if it is unknown. */
   ip: string;
-  /** The ports for clients, or 0 where there is none. */
+  /** The client ports (`port` and `tlsPort`). 0 means that the node has no such port. */
   port: number;
   tlsPort: number;
   busPort: number;
 }
 
-/** What each packet says about its sender. */
+/** The header of every packet, which describes the sender. */
 export interface Header {
   sender: string;
   address: Address;
   flags: number;
   master: string | null;
   currentEpoch: number;
-  /** A replica sends the epoch and the slots of its master. */
+  /** The sender's configEpoch. A replica sends the configEpoch and the slots of its master. */
   epoch: number;
   slots: SlotRange[];
   offset: number;
@@ -65,7 +65,7 @@ export interface Header {
   isPaused: boolean;
 }
 
-/** What the sender knows about another node. */
+/** A gossip entry: the sender's view of another node. */
 export interface Gossip {
   id: string;
   address: Address;
@@ -76,7 +76,7 @@ export interface Gossip {
 }
 
 export interface Extensions {
-  /** Each of these texts is '' if it was not sent. */
+  /** This string and the next three are '' if the extension was not sent. */
   hostname: string;
   humanName: string;
   zone: string;
@@ -101,7 +101,7 @@ export type Packet =
   | Heartbeat
   | { type: 'fail'; header: Header; node: string }
   | { type: 'publish' | 'publishshard'; header: Header; channel: Uint8Array; message: Uint8Array }
-  /** `isForced` marks a manual failover, so the master need not have failed. */
+  /** `isForced` marks a manual failover: the masters vote even though the candidate's master is not flagged FAIL. */
   | { type: 'auth-req'; header: Header; isForced: boolean }
   | { type: 'update'; header: Header; node: string; epoch: number; slots: SlotRange[] }
   | { type: 'auth-ack' | 'mfstart' | 'module'; header: Header };

@@ -1,14 +1,21 @@
 /**
- * A replica changes its master by itself: if that has become a replica, or if another master has lost all its replicas.
+ * Automatic changes of a replica's master: when its master has become a replica, or when another master has lost all
+ * its replicas (replica migration).
  */
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
 import { followSuccessor, makeReplica } from './node-roles.ts';
 
-/** After a failover the other replicas need time to follow the winner. */
+/**
+ * How long a master must be orphaned before a replica migrates to it. After a failover, the other replicas need time to
+ * switch to the new master.
+ */
 const ORPHAN_MS = 5000;
 
-/** Moves this replica to its master's master, or as a spare to an orphaned master. Call it regularly. */
+/**
+ * If this replica's master has become a replica, follows that node's master. Otherwise migrates to an orphaned master
+ * if this is the chosen spare replica. Call it on every tick.
+ */
 export function reviewOwnMaster(state: BusState): void {
   const { myself, settings } = state;
   const { master } = myself;
@@ -35,8 +42,8 @@ function findOrphan(state: BusState): KnownNode | null {
 }
 
 /**
- * Returns the replica that should move, or null. All replicas must choose the same one: the smallest id in the largest
- * groups.
+ * Returns the replica that should migrate, or null. All replicas must choose the same node: the one with the smallest
+ * ID among the masters that have the most healthy replicas.
  */
 function spareReplica(state: BusState): KnownNode | null {
   const replicas = state.nodes().filter((node) => node.master?.health === 'ok' && node.health === 'ok');

@@ -1,6 +1,6 @@
 /**
- * Handles what other nodes say about their role and their slots. Of two claims for a slot, the one with the higher
- * epoch wins.
+ * Processes the roles and slots that other nodes advertise. When two masters claim a slot, the claim with the higher
+ * configEpoch wins.
  */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
@@ -12,11 +12,12 @@ import type { Header } from './packet.ts';
 import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
 
 /**
- * Learns the sender's role and slots from a header. `askedAt` is the time of the ping that this header answers, or
- * NEVER.
+ * Updates the sender's role and slots from a packet header. `askedAt` is the send time of the ping that this packet
+ * answers, or NEVER.
  */
 export function learnClaim(state: BusState, sender: KnownNode, header: Header, link: Link, askedAt: number): void {
-  // A packet on one link can overtake a packet on the other. Only the answer to a later ping is certainly newer.
+  // Ignore a header that would revert the sender's role or epoch, because a packet on one link can overtake a packet on
+  // the other. Only the reply to a ping sent after the last change is certainly newer.
   if (goesBack(sender, header) && askedAt <= sender.changedAt) {
     if (sender.awaitedSince === NEVER) ping(state, sender);
     return;
@@ -27,7 +28,8 @@ export function learnClaim(state: BusState, sender: KnownNode, header: Header, l
   } else acceptReplica(state, sender, header, state.find(header.master) ?? null);
   if (header.epoch >= sender.head.epoch && sameSlots(header.slots, sender.head.slots)) return;
   const owners = new Set(newerOwners(state, header));
-  // A replica that has missed the first slots of its master names no slot, and would never replace it.
+  // Also send an UPDATE about the sender's own master. A replica that missed its master's first slots advertises no
+  // slots, and would never fail over.
   if (sender.head.epoch > header.epoch && sender.head.claimed.length > 0) owners.add(sender.head);
   for (const owner of owners) if (owner !== sender) sendUpdate(state, link, owner);
 }
@@ -50,7 +52,10 @@ function sendUpdate(state: BusState, link: Link, owner: KnownNode): void {
   send(state, link, { type: 'update', header, node: owner.id, epoch, slots });
 }
 
-/** Handles a claim that a third node passes on. */
+/**
+ * Handles an UPDATE: a claim of the node `id`, relayed by another node. It is accepted only if `epoch` is newer than
+ * the known configEpoch.
+ */
 export function onUpdate(state: BusState, id: string, epoch: number, slots: SlotRange[]): void {
   const node = state.find(id);
   if (node !== undefined && node !== state.myself && epoch > node.epoch) acceptClaim(state, node, epoch, slots);
@@ -59,7 +64,8 @@ export function onUpdate(state: BusState, id: string, epoch: number, slots: Slot
 function acceptReplica(state: BusState, sender: KnownNode, header: Header, master: KnownNode | null): void {
   if (master === sender) return;
   if (sender.isVoter && master !== null && master !== state.myself) {
-    // The loser's news has come before the winner's. Without this its slots would have no owner in between.
+    // The demoted master's packet arrived before the new master's. Transfer the slots now; otherwise they would be
+    // unassigned until the new master's packet arrives.
     const handedOver = intersect(header.slots, sender.slots);
     onUpdate(state, master.id, header.epoch, union(intersect(header.slots, master.claimed), handedOver));
     if (master.isMaster) assignSlots(state, intersect(handedOver, sender.slots), master);
@@ -88,8 +94,8 @@ function acceptClaim(state: BusState, claimant: KnownNode, epoch: number, slots:
   const lost = intersect(won, state.myself.head.slots);
   assignSlots(state, won, claimant);
   if (lost.length === 0) return;
-  // This node will delete the keys. The claimant may die before all have heard it, and its replicas must inherit the
-  // slots.
+  // Relay the claim to all nodes, because this node is about to delete the keys. The claimant may die before its claim
+  // has propagated, and its replicas must still inherit the slots.
   if (state.myself.isMaster && !wasInMyGroup)
     broadcast(state, { type: 'update', header: headerOf(state), node: claimant.id, epoch, slots });
   onGroupLoss(state, lost, claimant, wasInMyGroup || sameSlots(lost, slots));
@@ -103,8 +109,8 @@ function onGroupLoss(state: BusState, lost: SlotRange[], winner: KnownNode, isFa
 }
 
 /**
- * Gives this node a new epoch if it shares one with `other` and has the smaller id. Two masters with one epoch could
- * both keep a slot.
+ * Resolves a configEpoch collision: if this master has the same configEpoch as `other` and the smaller node ID, it
+ * takes a new epoch. Otherwise both masters could keep the same slot.
  */
 function resolveCollision(state: BusState, other: KnownNode, epoch: number): void {
   const { myself } = state;

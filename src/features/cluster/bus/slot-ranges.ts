@@ -1,7 +1,10 @@
-/** Sets of slots as ascending ranges that do not touch. No function changes its arguments, so sets can be shared. */
+/**
+ * Slot sets, represented as ascending ranges that neither overlap nor adjoin. No function mutates its arguments, so
+ * sets can be shared.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
-/** Returns the set of ranges that come in any order and may overlap. */
+/** Sorts and merges ranges, which may be in any order and may overlap, into a slot set. */
 export function normalize(ranges: readonly SlotRange[]): SlotRange[] {
   const set: SlotRange[] = [];
   for (const [first, last] of ranges.toSorted((a, b) => a[0] - b[0])) {
@@ -57,7 +60,7 @@ export function subtract(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   return rest;
 }
 
-/** Returns true if the set has the slot. It uses a binary search, so the ranges must be ascending. */
+/** Returns true if the set contains the slot. Uses binary search, so the ranges must be ascending. */
 export function hasSlot(set: readonly SlotRange[], slot: number): boolean {
   let low = 0;
   for (let high = set.length; low < high; ) {
@@ -73,7 +76,7 @@ export function countSlots(set: readonly SlotRange[]): number {
   return set.reduce((sum, range) => sum + range[1] - range[0] + 1, 0);
 }
 
-/** Compares range by range, so both sets must be normalized. */
+/** Returns true if both sets contain the same slots. Compares range by range, so both sets must be normalized. */
 export function sameSlots(a: readonly SlotRange[], b: readonly SlotRange[]): boolean {
   return a === b || (a.length === b.length && a.every((range, i) => range[0] === b[i][0] && range[1] === b[i][1]));
 }

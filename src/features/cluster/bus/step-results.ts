@@ -9,8 +9,8 @@ import { sendNews } from './outgoing-packets.ts';
 import { intersect, sameSlots } from './slot-ranges.ts';
 
 /**
- * Emits the local outputs. The role of master comes before the slots, and goes after them. Held writes resume last, and
- * get their redirect.
+ * Emits the local outputs in a safe order: a promotion precedes the view that grants the slots, and a demotion follows
+ * the view that removes them. Paused writes resume last, so that they are redirected by the new view.
  */
 export function showChanges(state: BusState): void {
   const { myself, outputs } = state;
@@ -50,7 +50,10 @@ function follow(state: BusState, node: KnownNode): void {
   state.outputs.push({ type: 'follow', node: node.id, address });
 }
 
-/** Emits a save if one is needed and none is running. The outputs held so far wait for that save. */
+/**
+ * Emits a `save` output if the state has changed and no save is in progress. The outputs deferred so far are attached
+ * to this save.
+ */
 export function startSave(state: BusState): void {
   if (!state.needsSave || state.saving !== null) return;
   const { isMaster, slots } = state.myself;
@@ -60,7 +63,10 @@ export function startSave(state: BusState): void {
   state.outputs.push({ type: 'save', config: configOf(state) });
 }
 
-/** Puts the saved claim in force, and releases the outputs that waited for it. Throws if no save is running. */
+/**
+ * Handles a completed save: the saved role, epochs and slots take effect, and the outputs deferred for this save are
+ * emitted. Throws if no save is in progress.
+ */
 export function onSaved(state: BusState): void {
   if (state.saving === null) throw new Error('the cluster bus has not asked for a save');
   const { claim, grant, held } = state.saving;
@@ -79,7 +85,10 @@ function release(state: BusState, held: Held): void {
   else state.outputs.push(held);
 }
 
-/** Emits or holds the reply to a command. An OK leaves when the effect of the command is visible and saved. */
+/**
+ * Emits the reply to a command. A status reply such as OK is deferred until the command's effect is saved and visible
+ * to the workers.
+ */
 export function answer(state: BusState, request: number, reply: BusReply): void {
   showChanges(state);
   const output = { type: 'reply', request, reply } as const;

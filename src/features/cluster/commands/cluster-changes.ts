@@ -1,4 +1,7 @@
-/** The subcommands that the cluster thread runs. Here their arguments become orders; the client waits for the reply. */
+/**
+ * Parses the CLUSTER subcommands that the cluster thread executes into requests for that thread. The client is parked
+ * until the reply arrives.
+ */
 
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
@@ -9,17 +12,20 @@ import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { BUS_PORT_DISTANCE, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
 
-/** Returns the order, or an error. */
+/** Parses a subcommand. Returns the request for the cluster thread, or an error message. */
 export type OrderParser = (args: Args, session: Session) => BusRequest | string;
 
 const LONGEST_WORD = 256;
 
-/** Returns a handler that runs `handler` in cluster mode, and `otherwise` if that is off. */
+/** Returns a handler that runs `handler` in cluster mode, and `otherwise` when cluster mode is disabled. */
 export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
   return (session, args, reply) => (session.server.features.cluster ? handler : otherwise)(session, args, reply);
 }
 
-/** Returns a handler that sends the parsed order to the bus. It needs cluster mode, and refuses calls from scripts. */
+/**
+ * Returns a handler that parses the request and sends it to the cluster thread. The handler requires cluster mode, and
+ * fails when called from a script.
+ */
 export function ordering(parse: OrderParser): SessionHandler {
   return (session, args, reply) => {
     const { scripting, thread, features } = session.server;
@@ -32,7 +38,7 @@ export function ordering(parse: OrderParser): SessionHandler {
   };
 }
 
-/** Returns an argument as text. It is cut at LONGEST_WORD bytes, because it may appear in an error. */
+/** Returns an argument as a string, truncated to MAX_ARGUMENT_BYTES because it may be quoted in an error reply. */
 function wordAt({ buf, starts, ends }: Args, index: number): string {
   return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
 }
@@ -42,7 +48,7 @@ export function plainOrder(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): Ord
   return () => ({ name });
 }
 
-/** Returns the parser of a subcommand whose argument is a node id. Only the bus checks the id. */
+/** Returns the parser of a subcommand whose argument is a node ID. The cluster thread validates the ID. */
 export function nodeOrder(name: 'forget' | 'replicate' | 'count-failure-reports'): OrderParser {
   return (args) => ({ name, node: wordAt(args, 2) });
 }
@@ -57,7 +63,7 @@ export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderPa
       const last = longAt(args, i + width - 1);
       if (!isSlot(first) || !isSlot(last)) return ERR.BAD_SLOT;
       if (first > last) return `ERR start slot number ${first} is greater than end slot number ${last}`;
-      // A longer list has named a slot twice by then, which is an error.
+      // Stop collecting after SLOTS + 1 entries: that many must contain a duplicate, so the command fails anyway.
       if (slots.length <= SLOTS) slots.push([first, last]);
     }
     return { name, slots };

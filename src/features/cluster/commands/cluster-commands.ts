@@ -150,7 +150,7 @@ function unsupported(name: string): SessionHandler {
   });
 }
 
-/** Declares a subcommand that the cluster thread runs. `ofRaft` is its handler in a Raft group. */
+/** Declares a subcommand that the cluster thread executes. `ofRaft` is the subcommand's handler in a Raft group. */
 function change(
   name: string,
   arity: number,
@@ -225,8 +225,8 @@ const HELP = helpCommand(
 );
 
 /**
- * Declares a command that prevents redirects. With cluster-ports every node serves every key, so it has nothing to
- * change.
+ * Declares a command that suppresses redirections (ASKING, READONLY, READWRITE). With cluster-ports the command only
+ * replies OK, because every node serves every key.
  */
 function redirectOption(
   name: string,

@@ -1,16 +1,17 @@
 /**
- * CLUSTERSCAN of Valkey 9.1: one iteration over the keys of all nodes.
+ * CLUSTERSCAN of Valkey 9.1: a single iteration over the keys of all nodes.
  *
  *   cursor   fingerprint-{tag}-position      0 at the start and at the end
  *
- * The tag is in the slot that comes next, so clients and redirects take the cursor to that slot's node, as they do a
- * key. The position is a cursor of that slot's table. It means nothing where keys are hashed differently, which the
- * fingerprint tells: there the slot begins again.
+ * The hash tag maps to the next slot to scan, so clients and redirections route the cursor to that slot's node, like a
+ * key. The position is a cursor into that slot's hash table. The position is invalid on a node that hashes keys
+ * differently, which the fingerprint detects: such a node restarts the slot from its beginning.
  *
- * Only cluster mode has a table for each slot. Otherwise the tag stands for the slot's shard, and the iteration goes
- * from shard to shard.
+ * Only cluster mode has a hash table per slot. In other modes the tag identifies the slot's shard, and the iteration
+ * proceeds shard by shard.
  *
- * Invariant: slots are visited in ascending order, as Valkey's nodes do, so a cursor can pass between both.
+ * Invariant: slots are visited in ascending order, as in Valkey, so a cursor can be passed between Skein and Valkey
+ * nodes.
  */
 
 import { replyKey } from '../../../commands/generic/keys-scan.ts';
@@ -51,7 +52,7 @@ class ClusterScanRequest extends ScanRequest {
 
 const request = new ClusterScanRequest(1);
 
-/** Where an iteration goes on. The slot SLOTS is its end. */
+/** The point at which an iteration continues. A `slot` of SLOTS means that the iteration is complete. */
 interface Place {
   slot: number;
   position: number;
@@ -80,7 +81,8 @@ function clusterScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const only = request.slot === ANY_SLOT ? patternSlot : request.slot;
   const goTo = (slot: number): void => replyPage(ctx, { slot, position: 0 }, [], reply);
   if (patternSlot !== ANY_SLOT && patternSlot !== only) return goTo(SLOTS);
-  // The first call goes to the node of the key `0`, so it only names the first slot.
+  // The first call is routed to the node that owns the key `0`, so it scans nothing and only returns the cursor of the
+  // first slot.
   if (args.equalsIgnoreCase(1, '0')) return goTo(Math.max(only, 0));
   const cursor = CURSOR.exec(args.textPrefix(1));
   if (cursor === null) return reply.error('ERR Invalid cursor');
@@ -93,8 +95,8 @@ function clusterScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 /**
- * Returns the wanted keys among about COUNT from `place` on, and moves `place` behind them. `only` is the one slot to
- * visit, or ANY_SLOT.
+ * Scans about COUNT keys starting at `place`, advances `place` past them, and returns the keys that match the filters.
+ * `only` is the single slot to visit, or ANY_SLOT.
  */
 function scanFrom(ctx: CommandContext, args: Args, place: Place, only: number): Found {
   const found: Found = [];
@@ -110,12 +112,14 @@ function scanFrom(ctx: CommandContext, args: Args, place: Place, only: number): 
   for (let buckets = request.count * BUCKETS_PER_KEY; buckets > 0 && seen < request.count; ) {
     ks = ctx.spaceOf(ctx.shardOfSlot[place.slot]);
     const { slots } = ks;
-    // Empty slots cost next to nothing, and most are empty in a small cluster.
+    // Empty slots do not count against the bucket limit: they cost almost nothing, and most slots are empty in a small
+    // cluster.
     if (slots?.root(ctx.db, place.slot) !== 0) buckets--;
     place.position = slots?.scan(ctx.db, place.slot, place.position, visit) ?? ks.scan(ctx.db, place.position, visit);
     if (place.position !== 0) continue;
     place.slot = only === ANY_SLOT ? nextSlot(ctx, ks, place.slot) : SLOTS;
-    // The gate has admitted only the slot of the cursor. It decides about each other one that is not simply here.
+    // The slot gate has admitted only the cursor's slot. Stop before any slot whose keys are not all on this node, so
+    // that the gate checks that slot on the next call.
     if (place.slot === SLOTS || local?.hasAllKeys(place.slot) !== true) break;
   }
   return found;
@@ -146,7 +150,7 @@ export const CLUSTERSCAN = commandFamily('cluster')(
     ],
     tips: ['nondeterministic_output', 'request_policy:special', 'response_policy:special'],
     reach: 'chosen',
-    // In cluster mode neighbouring slots are in different shards.
+    // In cluster mode, adjacent slots are in different shards, so the command needs all shards.
     shardChoice: (_args, spaces) => (spaces[0].slots === null ? SHARD_CHOICE.keys : SHARD_CHOICE.all),
     runsOnClientThread: true,
     run: clusterScan,

@@ -22,7 +22,7 @@ export function inCluster(handler: SessionHandler): SessionHandler {
   return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(NO_CLUSTER));
 }
 
-/** Returns the present topology as this client sees it. `hasTopology` must hold. */
+/** Returns the current topology from this client's perspective. Requires `hasTopology` to be true. */
 function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
   const { settings } = server;
@@ -30,7 +30,7 @@ function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): Topo
   const topology =
     raft === undefined ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
   const viewer = {
-    // Tools need a line with `myself` on the main port, too.
+    // On the main port, report node 0 as `myself`, because cluster tools require such a line.
     node: nodePort in topology.nodes ? nodePort : 0,
     ip: isUnixSocket ? '127.0.0.1' : hostOf(laddr),
     isTls,

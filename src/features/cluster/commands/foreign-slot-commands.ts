@@ -1,7 +1,7 @@
 /**
- * The commands that the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER
- * FLUSHSLOT and CLUSTER SYNCSLOTS. They also stand in append-only files. Clients can send only FLUSHSLOT: a node
- * deletes the keys of lost slots by itself.
+ * The slot-level commands that Redis and Valkey masters send to their replicas: TRIMSLOTS, CLUSTER FLUSHSLOT and
+ * CLUSTER SYNCSLOTS. They also appear in append-only files. Clients may send only FLUSHSLOT, because a Skein node
+ * deletes the keys of lost slots automatically.
  */
 
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
@@ -55,14 +55,15 @@ function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!(slot >= 0 && slot < SLOTS)) return reply.error(ERR.BAD_SLOT);
   const hasMode = args.count === 4 && (args.equalsIgnoreCase(3, 'async') || args.equalsIgnoreCase(3, 'sync'));
   if (args.count > 3 && !hasMode) return reply.error(ERR.SYNTAX);
-  // The other node may have the last changes already, and would keep the keys (rule "one node serves a moving slot").
+  // Fail while the slot is held for an ownership change: the other node may already have received the final changes,
+  // and would keep the keys (rule "one node serves a moving slot").
   if (!isRecord && session!.server.features.cluster?.view.held.has(slot)) return reply.error(MOVING);
   deleteSlots(ctx, new Uint8Array(SLOTS).fill(1, slot, slot + 1), GENERIC_EVENT.del, reply);
 }
 
 /**
- * Accepts CLUSTER SYNCSLOTS, which reports on an atomic slot migration. Its keys and deletions come as other commands,
- * so there is nothing to do.
+ * Accepts and ignores CLUSTER SYNCSLOTS, which reports the progress of an atomic slot migration. The migrated keys and
+ * the deletions arrive as separate commands.
  */
 function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
   if (session.server.replication.follows && session.user === session.server.users.server) reply.ok();
@@ -70,7 +71,7 @@ function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
 }
 
 /**
- * Deletes the keys of the chosen slots in all databases. The journal gets a DEL for each, which every version of Redis
+ * Deletes the keys of the chosen slots in all databases. Each key is journaled as a DEL, which every version of Redis
  * can read.
  */
 function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | null, reply: ReplyWriter): void {
@@ -79,7 +80,8 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | 
     if (!chosen.some((isChosen, slot) => isChosen === 1 && ctx.shardOfSlot[slot] === ks.shard)) continue;
     let bytes = 0;
     for (let db = 0; db < ks.databases; db++) {
-      // Hidden keys are the copy of an import, which only its end may remove.
+      // Clients must not delete hidden keys: they belong to an unfinished slot import, which removes them itself when
+      // it ends.
       const entries = entriesIn(ks, db, chosen).filter((h) => ctx.isRecord || !ctx.isHidden(ks, h));
       for (const h of entries) {
         ks.key(h);
@@ -94,8 +96,8 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | 
 }
 
 /**
- * Returns the entries in the chosen slots. Only cluster mode has an index by slot, but a server without it can follow a
- * node of a cluster, too.
+ * Returns the entries in the chosen slots. Without cluster mode there is no per-slot index, so the whole database is
+ * scanned; such a server can still replicate a cluster node.
  */
 function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
   const entries: number[] = [];

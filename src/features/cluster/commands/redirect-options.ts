@@ -1,6 +1,6 @@
 /**
- * Runs ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they
- * set.
+ * Implements ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads the
+ * client state that they set.
  */
 
 import type { Session } from '../../../engine/api/session/session.ts';

@@ -1,6 +1,6 @@
 /**
- * Runs CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last
- * two read the keys of the slot's shard.
+ * Implements CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has a per-slot index. Without it,
+ * COUNTKEYSINSLOT and GETKEYSINSLOT scan the slot's shard.
  */
 
 import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
@@ -32,8 +32,8 @@ export function shardOfSlotArgument(
 }
 
 /**
- * Returns the live entries of a slot by scanning its shard. Like a node of Redis, a node that never had the slot finds
- * none.
+ * Returns the unexpired entries of a slot by scanning its shard. As in Redis, the result is empty on a node that never
+ * owned the slot.
  */
 function entriesIn(ctx: CommandContext, slot: number): number[] {
   const entries: number[] = [];

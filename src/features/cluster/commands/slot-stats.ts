@@ -17,7 +17,10 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
 import { NO_CLUSTER } from './cluster-topology.ts';
 
-/** With more keys the client waits while they are counted in steps, and the other clients go on. */
+/**
+ * Above this number of keys, the client is blocked while the keys are counted incrementally, so that other clients are
+ * still served.
+ */
 const KEYS_AT_ONCE = 2000;
 const BUCKETS_PER_STEP = 32;
 
@@ -56,12 +59,12 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
     return answer(reply);
   }
   let isCounted = false;
-  // CLIENT UNBLOCK ends the wait before the counts are complete.
+  // Reply with a null array if CLIENT UNBLOCK ends the wait before counting is complete.
   const write = (to: ReplyWriter): void => (isCounted ? answer(to) : to.nullArray());
   blocked.blockUntil(session, args, 0, write, { positions: [], areDurable: () => isCounted }, reply);
   const done = (): void => {
     isCounted = true;
-    // A step may run inside the batch of another client, so the reply waits for the doorbell.
+    // Wake the worker instead of replying here, because a counting step may run inside another client's batch.
     session.server.wakeWorker(session.server.clients.workerOf(session.record));
   };
   cleanup.addInUnit(countInSteps(session.blocked!, spaces, keys, done));
@@ -98,8 +101,8 @@ function readOrder(args: Args, metrics: readonly string[]): Query | string {
 }
 
 /**
- * Returns the slots to report. The port of a node shows the node's slots, the main port all. A replica in a cluster
- * shows those of its master.
+ * Returns the slots to report: the node's slots on a node port of cluster-ports, and all slots on the main port. In
+ * cluster mode, a master reports its own slots and a replica reports its master's.
  */
 function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): number[] {
   const ranges = nodePort < 0 ? [[first, last]] : (server.topology.read()?.nodes[nodePort]?.slots ?? []);
@@ -115,7 +118,7 @@ function countKey(keys: Uint32Array, ks: Keyspace, h: number): void {
   keys[slotOf(ks.kBuf, ks.kStart, ks.kEnd)]++;
 }
 
-/** Counts the keys in steps, as SCAN would. Stops if the client no longer waits. */
+/** Counts the keys per slot incrementally, as SCAN would. Stops if the client is no longer blocked. */
 function* countInSteps(
   waiting: BlockedCommand,
   spaces: readonly Keyspace[],
@@ -147,7 +150,7 @@ function writeStats(
   slots: readonly number[],
   figure: (slot: number, metric: number) => number,
 ): void {
-  // The rank is read once, because other threads add samples meanwhile.
+  // Read each sort value only once, because other threads keep adding samples.
   const rows = slots.map((slot) => ({ slot, rank: figure(slot, metric) }));
   const shown = rows.sort((a, b) => order * (a.rank - b.rank)).slice(0, limit);
   reply.array(shown.length);

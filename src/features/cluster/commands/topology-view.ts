@@ -11,7 +11,7 @@ import { type BusStats, type Contact, NO_STATS } from '../bus-status.ts';
 export interface Viewer {
   /** The index of the node to which the client has connected. */
   node: number;
-  /** The address to which it has connected. */
+  /** The local IP address of the client's connection. */
   ip: string;
   isTls: boolean;
   /** The setting cluster-preferred-endpoint-type. */
@@ -20,7 +20,10 @@ export interface Viewer {
 
 type Field = [name: string, value: string | number];
 
-/** Does not follow later changes of the topology. Without a bus, a node that has no IP address shows the viewer's. */
+/**
+ * A snapshot of the topology; later changes are not reflected. Outside cluster mode, a node without an IP address is
+ * shown with the address to which the client connected.
+ */
 export class TopologyView {
   readonly nodes: readonly TopologyNode[];
   readonly myself: TopologyNode;
@@ -85,7 +88,10 @@ export class TopologyView {
     replyFields([...otherNames, ...zoneFields(node)], reply);
   }
 
-  /** Returns each master with its replicas. A failed master stays in the group of the replica that has replaced it. */
+  /**
+   * Groups the nodes for CLUSTER SHARDS: each master with its replicas. A failed master is listed in the group of the
+   * replica that replaced it.
+   */
   private groups(): TopologyNode[][] {
     const masters = this.nodes.filter((node) => this.flagsOf(node).includes('master'));
     const owners = new Map(masters.filter(hasSlots).map((node) => [node.groupId, node]));
@@ -195,7 +201,7 @@ function hasSlots(node: TopologyNode): boolean {
   return node.slots.length > 0;
 }
 
-/** Returns a field for each packet type that has occurred, and their sum. */
+/** Returns a CLUSTER INFO field for each packet type with a non-zero count, and a field for the total. */
 function packetCounts(way: 'sent' | 'received', counts: readonly number[]): Record<string, number> {
   const fields: Record<string, number> = {};
   for (const [type, count] of counts.entries())

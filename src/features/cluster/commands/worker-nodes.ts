@@ -1,10 +1,12 @@
 /**
- * The topology of `cluster-ports`: node n stands for worker n, and has the slots of that worker's shards.
+ * The topology of `cluster-ports`: node n represents worker n, and owns the slots of that worker's shards.
  *
- * Clients get no MOVED, so they may keep a map for ever. Every map that they ever got must stay correct:
+ * Clients never receive MOVED, so they may cache a slot map forever. Every map that was ever returned must therefore
+ * stay correct:
  *
- * Invariant 1: a node never leaves, and keeps its id.
- * Invariant 2: a node that had slots at the start always has some, so every map names it. Only these nodes count keys.
+ * Invariant 1: a node is never removed, and keeps its ID.
+ * Invariant 2: a node that owned slots at startup always owns some, so it appears in every map. Only these nodes count
+ * keys.
  */
 import type { NodeShare, SlotRange, Topology, TopologyNode } from '../../../storage/shard/topology.ts';
 
@@ -13,20 +15,23 @@ export type NodeAddress = Pick<TopologyNode, 'ip' | 'hostname' | 'zone' | 'port'
 /** Computes each topology of `cluster-ports` from the previous one and the current owners of the shards. */
 export class WorkerNodes {
   private readonly shardOfSlot: Uint8Array;
-  /** The node of each shard at the start, and (in `nodeOfShard`) now. */
+  /** The node of each shard at startup. `nodeOfShard` is the current assignment. */
   private readonly firstNodes: readonly number[];
   private nodeOfShard: readonly number[];
   private readonly newId: () => string;
   private topology: Topology = { epoch: 0, nodes: [], shares: [], workers: [] };
 
-  /** Here and below, `owners` has the worker of each shard. */
+  /** In this and the following methods, `owners` maps each shard to the worker that owns it. */
   constructor(shardOfSlot: Uint8Array, owners: ArrayLike<number>, newId: () => string) {
     this.shardOfSlot = shardOfSlot;
     this.nodeOfShard = this.firstNodes = Array.from(owners);
     this.newId = newId;
   }
 
-  /** Returns the next topology. `addresses` has an entry for each node, and never fewer than before. */
+  /**
+   * Returns the next topology. `addresses` contains one entry per node, and must never be shorter than in the previous
+   * call.
+   */
   update(owners: ArrayLike<number>, addresses: readonly NodeAddress[], inService: number): Topology {
     const old = this.topology;
     this.nodeOfShard = this.assign(owners, addresses.length);
@@ -50,7 +55,7 @@ export class WorkerNodes {
     return (this.topology = { epoch, nodes, shares, workers });
   }
 
-  /** Returns the worker for connections to a node: the owner of its slots. */
+  /** Returns the worker that should serve connections to a node's port: the owner of the node's slots. */
   workerOf(node: number, owners: ArrayLike<number>, inService: number): number {
     const shards = this.nodeOfShard.flatMap((one, shard) => (one === node ? [shard] : []));
     if (shards.length === 0) return node % inService;
@@ -59,9 +64,10 @@ export class WorkerNodes {
 
   private assign(owners: ArrayLike<number>, nodes: number): number[] {
     const { firstNodes } = this;
-    // A new worker has no node if its port was taken.
+    // A new worker has no node if its port was already in use. Its shards then belong to their original node.
     const assigned = firstNodes.map((first, shard) => (owners[shard] < nodes ? owners[shard] : first));
-    // This keeps invariant 2. A shard that returns to its first node stays there, so the loop ends.
+    // Enforce invariant 2: return a shard to each original node that has none. A returned shard is not moved again, so
+    // the loop terminates.
     for (;;) {
       const shard = firstNodes.findIndex((node) => !assigned.includes(node));
       if (shard < 0) return assigned;

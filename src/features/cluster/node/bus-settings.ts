@@ -10,17 +10,20 @@ import { isPlainName } from '../bus/packet.ts';
 import { BUS_PORT_DISTANCE } from '../bus-requests.ts';
 
 const MAX_PORT = 65535;
-/** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */
+/**
+ * Matches the prefix of cluster-announce-ip that fits into a packet and a line of nodes.conf. The setting itself
+ * accepts any string.
+ */
 const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
 
 /**
- * Returns cluster-port or, if that is 0, the client port plus BUS_PORT_DISTANCE. The sum may be too high for a port.
+ * Returns cluster-port or, if that is 0, the client port plus BUS_PORT_OFFSET. The sum may exceed the valid port range.
  */
 export function busPort(settings: SettingsStore): number {
   return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
 }
 
-/** Returns the reason why these settings cannot make a cluster node, or null. */
+/** Returns an error message if the settings are incompatible with cluster mode, or null. */
 export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
@@ -29,12 +32,14 @@ export function clusterConflict(settings: SettingsStore): string | null {
 }
 
 /**
- * Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens.
+ * Returns a warning if untrusted hosts or users can connect to the unauthenticated cluster bus, or null. `addresses`
+ * are the IP addresses on which the bus listens.
  */
 export function openBusWarning(settings: SettingsStore, addresses: readonly string[]): string | null {
   if (settings.flag('tls-cluster')) return null;
   const isLocal = addresses.every(isLoopback);
-  // Whoever has set passwords does not trust the other users of this machine either.
+  // Warn even on loopback if passwords are configured: the operator then does not trust other users of this machine
+  // either.
   const hasPasswords = (['requirepass', 'user', 'aclfile'] as const).some((name) => settings.text(name) !== '');
   if (isLocal && !hasPasswords) return null;
   return (
@@ -44,8 +49,8 @@ export function openBusWarning(settings: SettingsStore, addresses: readonly stri
 }
 
 /**
- * Returns the settings for the core. `openPort` is the port on which the bus listens. It stays when CONFIG SET changes
- * `port`.
+ * Returns the settings for the protocol core. `openPort` is the port on which the bus listens, which does not change
+ * when CONFIG SET changes `port`.
  */
 export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
   return {
@@ -73,12 +78,15 @@ export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort 
   return `${ip || '?'} ${settings.flag('tls-replication') ? tlsPort || port : port || tlsPort}`;
 }
 
-/** Returns true from 1 to 65535. So 0, which stands for no port, does not count. */
+/** Returns true for 1 to 65535. Returns false for 0, which means "no port". */
 export function isPort(number: number): boolean {
   return number > 0 && number <= MAX_PORT;
 }
 
-/** Returns the address of CLUSTER MEET, written as sockets report it, or null if it is invalid. */
+/**
+ * Validates the address of CLUSTER MEET, and normalizes its IP address to the form that sockets report. Returns null if
+ * the address is invalid.
+ */
 export function checkedAddress(address: Address): Address | null {
   const version = isIP(address.ip);
   if (version === 0 || address.ip.includes('%')) return null;
@@ -88,8 +96,8 @@ export function checkedAddress(address: Address): Address | null {
 }
 
 /**
- * Returns the availability zone that CLUSTER shows. A name that other nodes would not take from the bus counts as
- * absent.
+ * Returns the availability zone that CLUSTER replies show, or '' if the name contains characters that other nodes would
+ * reject in a packet.
  */
 export function zoneOf(settings: SettingsStore): string {
   const zone = settings.text('availability-zone');

@@ -1,4 +1,4 @@
-/** The port of the bus and all its connections. */
+/** The listening socket of the cluster bus, and all its connections. */
 import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
@@ -11,9 +11,12 @@ import type { BusStats, LinkReport } from '../bus-status.ts';
 import { isPort, openBusWarning } from './bus-settings.ts';
 import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
 
-/** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
+/**
+ * Limit on inbound links from unknown nodes, so that they cannot exhaust the file descriptors. The oldest link is
+ * closed first, so idle connections cannot lock out a real node.
+ */
 const MAX_STRANGERS = 128;
-/** The core watches only the links that it has dialled. */
+/** TCP keepalive for inbound links, because the core detects timeouts only on outbound links. */
 const KEEP_ALIVE_SECONDS = 30;
 /** The value of `droppedType` that drops all packets, as in Valkey. */
 const ALL_TYPES = -2;
@@ -29,14 +32,15 @@ export interface SocketOwner {
 }
 
 /**
- * Turns sockets into events for the core. Dialled links have the core's positive ids; accepted ones get negative ids.
+ * Converts socket activity into events for the protocol core. Outbound links use the core's positive IDs; inbound links
+ * get negative IDs.
  */
 export class BusSockets {
   /** Packets of this type are ignored (DEBUG DROP-CLUSTER-PACKET-FILTER). */
   droppedType = -1;
   private readonly owner: SocketOwner;
   private readonly links = new Map<LinkId, PacketSocket>();
-  /** Accepted links on which no known node has sent yet. */
+  /** Inbound links on which no known node has sent a packet yet. */
   private readonly strangers = new Set<LinkId>();
   private readonly sent = PACKET_TYPES.map(() => 0);
   private readonly received = PACKET_TYPES.map(() => 0);
@@ -65,7 +69,7 @@ export class BusSockets {
     if (warning !== null) owner.log('warning', warning);
   }
 
-  /** Reads the TLS settings again, because CONFIG SET may have brought new certificates. */
+  /** Reloads the TLS settings, because CONFIG SET may have changed the certificates. */
   renewTransport(): void {
     try {
       this.transport = transportOf(this.owner.settings);
@@ -132,7 +136,7 @@ export class BusSockets {
     for (const link of links) this.links.get(link)?.send(bytes);
   }
 
-  /** Closes a link without an event for the core. */
+  /** Closes a link without sending a `link-down` event to the core. */
   close(link: LinkId): void {
     this.links.get(link)?.close();
     this.links.delete(link);
@@ -151,7 +155,7 @@ export class BusSockets {
     return `${directionOf(link)} node ${this.owner.peerOf(link) ?? '(unknown)'}`;
   }
 
-  /** Drops the links with a node. `direction` is "to", "from" or "all". */
+  /** Closes the links with a node (DEBUG CLUSTERLINK KILL). `direction` is "to", "from" or "all". */
   kill(node: string, direction: string): void {
     for (const link of [...this.links.keys()]) {
       const isMeant = this.owner.peerOf(link) === node && (direction === 'all' || direction === directionOf(link));

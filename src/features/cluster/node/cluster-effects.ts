@@ -1,6 +1,6 @@
 /**
- * Applies the decisions of the bus to this server: its role, the pause of a manual failover, and the keys of lost
- * slots.
+ * Applies the decisions of the cluster protocol to this server: changes its role, pauses writes for a manual failover,
+ * and deletes the keys of lost slots.
  */
 
 import { pause } from '../../../env/pauses.ts';
@@ -13,9 +13,12 @@ import { replicationAddress } from './bus-settings.ts';
 
 const LOAD_POLL_MS = 10;
 
-/** Runs on the acceptor, and has worker 0 delete the keys. Their slots stay hidden until they are gone. */
+/**
+ * Runs on the acceptor, and delegates key deletion to worker 0. Lost slots stay hidden from clients until their keys
+ * are deleted.
+ */
 export class ClusterEffects {
-  /** Resolves when the keys of all slots that were lost so far are gone. */
+  /** Resolves when the keys of all slots lost so far have been deleted. */
   keysDropped: Promise<unknown> = Promise.resolve();
   private readonly acceptor: Acceptor;
 
@@ -28,7 +31,7 @@ export class ClusterEffects {
   }
 
   async promote(dropsData: boolean): Promise<void> {
-    // A snapshot that is being loaded would replace the first writes of this master.
+    // Wait for a running load to finish: the snapshot would overwrite the first writes accepted as master.
     while ((this.acceptor.access.stateBits() & LOADING_BITS) !== 0) await pause(LOAD_POLL_MS);
     await this.setMaster('');
     if (!dropsData) return;
@@ -47,8 +50,8 @@ export class ClusterEffects {
   }
 
   /**
-   * Deletes the keys of these slots, or all data. It runs beside later outputs: a new slot table must not wait for
-   * millions of keys.
+   * Starts deleting the keys of these slots, or all data. The deletion runs concurrently with later outputs, because a
+   * new slot table must not wait for millions of keys.
    */
   dropKeys(slots: SlotRange[] | 'all'): void {
     const { supervisor, features } = this.acceptor;
@@ -63,13 +66,14 @@ export class ClusterEffects {
     });
   }
 
-  /** Pauses writes, and returns the offset at which the stream stands still. */
+  /** Pauses writes for a manual failover, and returns the final offset of the replication stream. */
   async pauseWrites(): Promise<number> {
     const { stream, clientPause } = this.acceptor;
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
     await clientPause.waitForMoves(() => stream.failover === FAILOVER.waiting);
-    // These deletions go on in a pause, and the next master would keep the rest of the keys.
+    // Wait for the deletion of lost slots, which continues during a pause. Otherwise the next master would keep the
+    // remaining keys.
     await this.keysDropped;
     return stream.headNow();
   }

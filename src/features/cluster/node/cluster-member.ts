@@ -1,8 +1,8 @@
 /**
- * Cluster mode as the acceptor sees it: starts the cluster thread, passes commands to it, and runs its local outputs.
+ * Cluster mode on the acceptor: starts the cluster thread, forwards commands to it, and executes its local outputs.
  *
- * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply
- * follows its effects.
+ * Invariant: outputs are executed sequentially. So a role change happens between the correct two slot tables, and a
+ * reply is sent only after the command's effects are applied.
  */
 
 import { basename, dirname, resolve } from 'node:path';
@@ -39,7 +39,7 @@ const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS
 
 /** The acceptor's handle on the cluster thread. Call `open` before the data is loaded, and `start` afterwards. */
 export class ClusterMember {
-  /** The cluster as the workers see it. `open` sets it. */
+  /** The view last published to the workers. First set by `open`. */
   view!: BusView;
   readonly table: SlotTable;
   readonly effects: ClusterEffects;
@@ -54,7 +54,10 @@ export class ClusterMember {
   private outputs = Promise.resolve();
   private requests = 0;
 
-  /** Starts the cluster thread. Ends the server if it cannot be a node. */
+  /**
+   * Locks and reads nodes.conf, and starts the cluster thread. Terminates the server if the settings or the file do not
+   * allow cluster mode.
+   */
   constructor(acceptor: Acceptor) {
     const { settings, startup, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
@@ -85,8 +88,8 @@ export class ClusterMember {
   }
 
   /**
-   * Publishes the first view, before the data is loaded. A replica must know its role by then, to continue in its
-   * master's stream.
+   * Publishes the first view, before the data is loaded. A replica must know its role by then, so that it can attempt a
+   * partial resynchronization with its master.
    */
   async open(): Promise<void> {
     const { settings } = this.acceptor;
@@ -98,7 +101,7 @@ export class ClusterMember {
     settings.change(() => new Map([['replicaof', address]]));
   }
 
-  /** Joins the bus. Call it when the data is loaded. */
+  /** Starts participating in the cluster bus. Call it after the data is loaded. */
   async start(): Promise<void> {
     const { access, startup } = this.acceptor;
     const copies = await this.migrations.sweep();
@@ -115,8 +118,8 @@ export class ClusterMember {
   }
 
   /**
-   * Takes the lock of nodes.conf again if it was removed. If another node has it by now, this one ends, or it would
-   * overwrite that one's file.
+   * Reacquires the lock of nodes.conf if the lock was removed. If another node holds the lock by now, terminates this
+   * server, which would otherwise overwrite that node's file.
    */
   keepClaim(): void {
     const { host, startup } = this.acceptor;
@@ -127,31 +130,35 @@ export class ClusterMember {
     if (errorText !== null) startup.fatal(`The lock of the cluster config file ${path} is lost: ${errorText}`);
   }
 
-  /** Shows the cluster thread that the acceptor's event loop runs (local-watch.ts). */
+  /** Updates the acceptor's heartbeat, from which the cluster thread detects a stalled event loop (local-watch.ts). */
   beat(): void {
     const { heartbeats } = this.acceptor.access;
     heartbeats.beat(ACCEPTOR, 0);
-    // Only the number of beats counts. With the time of a rare beat, workers would not spin for the acceptor's latches.
+    // Only the heartbeat counter matters here, so clear the timestamp. With the stale timestamp of an infrequent
+    // heartbeat, workers would not spin on latches that the acceptor holds.
     heartbeats.markIdle(ACCEPTOR);
   }
 
   // ---- commands
 
-  /** Runs one order. Resolves when the change is on disk and the workers see it. */
+  /** Executes one request on the cluster thread. Resolves when the change is saved and visible to the workers. */
   async command(order: BusRequest): Promise<BusReply> {
     return (await this.run([order]))[0];
   }
 
-  /** Runs the commands of a client, of which an EXEC can bring several. Returns their replies as RESP in latin1. */
+  /**
+   * Executes a client's cluster commands (several if they come from one EXEC). Returns their replies as RESP in latin1
+   * strings.
+   */
   async answer(orders: readonly BusRequest[]): Promise<string[]> {
     const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
     const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
     return isRefused.map((refused) => respOf(refused ? SLOT_MOVES : replies.next().value!));
   }
 
-  /** Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
+  /** Applies changed settings. Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
   async followSettings(): Promise<void> {
-    // The start reads the settings anyway.
+    // Nothing to do before the first request, because the cluster thread reads the settings when it starts.
     if (this.requests > 0) await this.command({ name: 'saveconfig' });
   }
 
@@ -204,7 +211,7 @@ export class ClusterMember {
       case 'drop-keys':
         return effects.dropKeys(output.slots);
       case 'pause':
-        // A slow command can delay the pause, and later views must not wait for that.
+        // Do not await the pause: a slow command can delay it, and later views must not wait for that.
         return this.acceptor.host.watch(
           effects.pauseWrites().then((offset) => this.post({ type: 'paused', pause: output.pause, offset })),
         );
@@ -219,7 +226,7 @@ export class ClusterMember {
   private publish(view: BusView): void {
     this.view = view;
     this.migrations.checkView();
-    // The slot table comes first, because a client that has read `cluster_state:ok` must be served.
+    // Publish the slot table before the topology, because a client that has read `cluster_state:ok` must be served.
     this.table.publish(view);
     if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
   }

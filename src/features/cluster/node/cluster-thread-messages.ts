@@ -20,10 +20,13 @@ export interface NumberedCommand {
 }
 
 export type ToClusterThread =
-  /** No packet comes between the commands of one message. The first commands start the bus. */
+  /** No packet is processed between the commands of one message. The first `commands` message starts the protocol. */
   { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
 
-/** Commands wait in the slots `held` until the acceptor has published the view and released them. */
+/**
+ * A local output for the acceptor. With a view, commands on the slots in `held` wait until the acceptor has published
+ * the view and released those slots.
+ */
 export type AcceptorTask =
   | Exclude<LocalOutput, { type: 'view' }>
   | { type: 'view'; view: PackedNodes; held: SlotRange[] };
@@ -31,7 +34,7 @@ export type AcceptorTask =
 export type FromClusterThread =
   | AcceptorTask
   | Extract<BusOutput, { type: 'log' }>
-  /** The thread has opened its port. */
+  /** The cluster thread is listening on the bus port. */
   | { type: 'open'; view: BusView }
-  /** The node cannot go on, and it is no bug. */
+  /** The node must terminate because of an operational error, not a bug. `text` is the log message. */
   | { type: 'fatal'; text: string };

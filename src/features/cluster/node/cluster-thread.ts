@@ -1,6 +1,6 @@
 /**
- * The cluster thread: gives the core of the bus (src/features/cluster/bus) its sockets, file and time. The acceptor
- * runs the local outputs.
+ * The cluster thread: provides sockets, nodes.conf and the clock to the protocol core (src/features/cluster/bus). Local
+ * outputs are forwarded to the acceptor, which executes them.
  */
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
@@ -29,7 +29,10 @@ import type {
 import { LocalWatch } from './local-watch.ts';
 import { writeNodesFile } from './nodes-file.ts';
 
-/** Drives the core of the bus. `open` opens its port, and the first commands from the acceptor start the protocol. */
+/**
+ * The driver of the protocol core. `open` listens on the bus port, and the first commands from the acceptor start the
+ * protocol.
+ */
 export class ClusterThread implements SocketOwner {
   readonly settings: SettingsStore;
   isRunning = false;
@@ -43,7 +46,9 @@ export class ClusterThread implements SocketOwner {
   private readonly table: SlotTable;
   private readonly status: BusStatus;
   private readonly messages: BusMessages;
-  /** See `BusStatus.expectsLinkKill`. */
+  /**
+   * Pub/sub messages that are deferred until a pending link kill has been executed. See `BusStatus.expectsLinkKill`.
+   */
   private readonly heldPublications: Publication[] = [];
   /** The slots that this node serves according to the last view. */
   private served: SlotRange[] = [];
@@ -116,7 +121,8 @@ export class ClusterThread implements SocketOwner {
     if (atMs >= this.tickAtMs) return;
     this.tickAtMs = atMs;
     clearTimeout(this.timer);
-    // Waiting packets come first: after a stall of this thread they show that the others are alive.
+    // setImmediate lets pending packets be read before the tick: after a stall of this thread, they prove that the
+    // peers are alive.
     this.timer = setTimeout(() => setImmediate(() => this.tick()), delayMs);
   }
 
@@ -125,7 +131,7 @@ export class ClusterThread implements SocketOwner {
     this.settings.refresh();
     this.sockets.closeOverfull();
     this.handle({ type: 'tick', facts: this.watch.facts(systemClock.uptimeMs()) });
-    // This runs after the packets of this tick have left.
+    // Publish the statistics after this tick's packets have been flushed to the sockets.
     process.nextTick(() => this.publishStats());
   }
 
@@ -137,7 +143,8 @@ export class ClusterThread implements SocketOwner {
   private runCommand({ request, command }: NumberedCommand): void {
     if (command.name === 'kill-link' || command.name === 'drop-packets')
       return this.post({ type: 'reply', request, reply: this.disturbLinks(command) });
-    // A replica that has just stopped must not take over, so the facts of the last tick are too old.
+    // Refresh the local facts first: a replica that has just stopped on an apply error must not be promoted, and the
+    // last tick may predate the error.
     if (command.name === 'failover') this.tick();
     if (command.name !== 'meet') return this.handle({ type: 'command', request, command });
     const address = checkedAddress(command.address);
@@ -191,9 +198,10 @@ export class ClusterThread implements SocketOwner {
   }
 
   /**
-   * Holds the commands of the slots that this node starts or stops serving, and returns these slots. The acceptor may
-   * publish the view much later, and other nodes act on it at once. With the old view a lost slot would take writes
-   * that are then deleted, and a gained slot would send clients back to the node that has sent them here.
+   * Holds all commands on the slots that this node starts or stops serving, and returns those slots. The acceptor may
+   * publish the view much later, while other nodes act on the change immediately. Under the old view, a lost slot would
+   * accept writes that are then deleted, and a gained slot would redirect clients back to the node that redirected them
+   * here.
    */
   private holdChangedSlots({ isUp, nodes }: BusView): SlotRange[] {
     const served = isUp ? nodes[0].slots : [];
@@ -203,7 +211,10 @@ export class ClusterThread implements SocketOwner {
     return changed;
   }
 
-  /** Writes nodes.conf. A failure is fatal: a node that cannot store its votes and epochs must not take part. */
+  /**
+   * Writes nodes.conf. A failure is fatal: a node that cannot persist its votes and epochs must not participate in the
+   * cluster.
+   */
   private save(config: ClusterConfig): void {
     this.waits.measureAsync('admin', writeNodesFile(this.path, config, this.settings.flag('tls-cluster'))).then(
       () => this.handle({ type: 'saved' }),
@@ -227,7 +238,7 @@ export class ClusterThread implements SocketOwner {
   }
 
   log(level: 'verbose' | 'notice' | 'warning', text: string): void {
-    // Otherwise each failed dial would wake the acceptor.
+    // Filter by log level here; otherwise every failed connection attempt would wake the acceptor.
     if (level === 'verbose' && !['debug', 'verbose'].includes(this.settings.text('loglevel'))) return;
     this.post({ type: 'log', level, text });
   }

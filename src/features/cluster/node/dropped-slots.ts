@@ -1,6 +1,6 @@
 /**
- * Deletes, on worker 0, data that the node no longer has a right to. Journal, replicas and watching clients see it as
- * commands.
+ * Deletes, on worker 0, data that this node no longer owns. The journal, replicas and watching clients see the deletion
+ * as ordinary commands.
  */
 
 import { pause } from '../../../env/pauses.ts';
@@ -30,7 +30,8 @@ async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void>
   const filled: number[] = [];
   for (const slot of slotsIn(slots))
     if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => ks.slots!.count(0, slot))) > 0) filled.push(slot);
-  // With markers, a restarted node or a promoted replica finishes the work. A full node deletes without them.
+  // Marker keys let a restarted node or a promoted replica finish the deletion. If they cannot be written because the
+  // node is out of memory, the deletion proceeds without them.
   await writeMarkers(worker, filled, STATE.snapshotFull);
   await deleteSlotKeys(worker, filled, isForeign);
   await deleteMarkers(

@@ -1,4 +1,6 @@
-/** Watches the rest of the process for the cluster thread. It reads shared memory and takes no latch. */
+/**
+ * Monitors the rest of the process on behalf of the cluster thread. It only reads shared memory, and takes no latch.
+ */
 import { StallWatch } from '../../../../native-free-shm/sync/stall-watch.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
@@ -10,15 +12,21 @@ import { ACCEPTOR, FIRST_WORKER, LOADING_BITS, STATE } from '../../../storage/sh
 import type { LocalFacts, NodeRecord } from '../bus/bus-types.ts';
 import { replicationAddress } from './bus-settings.ts';
 
-/** A worker in idle mode beats once a second, and may wait for a core. */
+/**
+ * Lower bound of the stall threshold. A worker in idle mode updates its heartbeat only once a second, and may also have
+ * to wait for a CPU core.
+ */
 const SHORTEST_STALL_MS = 2000;
-/** The acceptor sometimes waits for the disk, and open connections are served meanwhile. So it gets more time. */
+/**
+ * The acceptor's stall threshold is higher, because the acceptor sometimes blocks on the disk while open connections
+ * are still served.
+ */
 const SHORTEST_ACCEPTOR_STALL_MS = 5000;
 const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
 
-/** Supplies the LocalFacts of the core. It calls `warn` once each time that a thread becomes stuck. */
+/** Supplies the LocalFacts for the protocol core. Calls `warn` once each time a stall begins. */
 export class LocalWatch {
-  /** It is only used for reading, so it needs no thread number of its own. */
+  /** Used only for reading, so it needs no thread number of its own. */
   readonly access: ShardAccess;
   private readonly settings: SettingsStore;
   private readonly stream: StreamLog;
@@ -27,13 +35,13 @@ export class LocalWatch {
   private readonly warn: (text: string) => void;
   private isStuck = false;
   /**
-   * The group of its master when it began to follow; that master may have joined another one since. It is null on a
-   * master.
+   * The group ID that this replica's master had when replication began; the master may have joined another group since.
+   * Null on a master.
    */
   private group: string | null = null;
   /**
-   * Set while the replica has moved to a master of other slots and still has the data of `history`. It must not replace
-   * that master meanwhile.
+   * Set while this replica has switched to a master of another group but still stores the data of the replication ID
+   * `history`. The replica must not be promoted in that state.
    */
   private move: { address: string; history: string } | null = null;
 
@@ -46,7 +54,7 @@ export class LocalWatch {
     this.warn = warn;
   }
 
-  /** Notes that the core has chosen a master, or none. */
+  /** Records the master that the core has chosen for this node, or null if this node is a master. */
   recordMaster(master: string | null, nodes: readonly NodeRecord[]): void {
     const next = nodes.find(({ id }) => id === master);
     const moves = next !== undefined && (this.move !== null || (this.group ?? next.groupId) !== next.groupId);
@@ -58,11 +66,13 @@ export class LocalWatch {
     const bits = this.access.stateBits();
     const isLoading = (bits & LOADING_BITS) !== 0;
     this.checkThreads(uptimeMs, isLoading);
-    // The final snapshot may take minutes, and a replica can serve meanwhile.
+    // Report a node that is shutting down as stalled: its final snapshot may take minutes, and a replica can take over
+    // meanwhile.
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
     const hasApplyError = this.stream.isStopped;
     if (this.group === null) return { isStuck, hasApplyError, offset: this.stream.headNow(), masterSilenceMs: 0 };
-    // With offset 0, a stopped replica does not delay the election of the others.
+    // A replica with an apply error reports offset 0, so that its rank does not delay the election of the other
+    // replicas.
     const hasData = !isLoading && this.hasDataOfMaster() && !hasApplyError;
     return { isStuck, hasApplyError, ...(hasData ? this.replicaFacts() : NO_DATA) };
   }
@@ -75,7 +85,7 @@ export class LocalWatch {
     this.isStuck = stall !== null;
   }
 
-  /** Returns a text for the log, or null if no thread is stuck. */
+  /** Returns a log message that describes the stall, or null if no thread is stalled. */
   private describeStall(isLoading: boolean): string | null {
     const timeoutMs = this.settings.number('cluster-node-timeout');
     const limitMs = Math.max(timeoutMs / 2, SHORTEST_STALL_MS);

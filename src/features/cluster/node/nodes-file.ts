@@ -13,8 +13,8 @@ export function readNodesFile(path: string, isTlsCluster: boolean): ClusterConfi
 }
 
 /**
- * Replaces the file: a crash leaves the old one or the new one. The thread pool does the work, so a slow disk delays no
- * heartbeat.
+ * Replaces the file atomically: after a crash, it has either the old or the new content. The I/O runs in the thread
+ * pool, so a slow disk does not delay heartbeats.
  */
 export async function writeNodesFile(path: string, config: ClusterConfig, isTlsCluster: boolean): Promise<void> {
   const text = formatNodesConf(config, isTlsCluster);
@@ -22,7 +22,7 @@ export async function writeNodesFile(path: string, config: ClusterConfig, isTlsC
     try {
       return await replaceFileInPool(path, Buffer.from(text, 'latin1'));
     } catch (error) {
-      // A flood of connections must not end the node.
+      // Retry when out of file descriptors: a flood of connections must not terminate the node.
       if (!['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
   }

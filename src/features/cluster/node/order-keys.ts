@@ -1,4 +1,4 @@
-/** Some commands of the bus are allowed only while the node, or one of its slots, has no keys. */
+/** Supports the CLUSTER subcommands that are allowed only while the node, or one of its slots, contains no keys. */
 
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -9,8 +9,8 @@ import type { BusRequest } from '../bus-requests.ts';
 import type { NumberedCommand } from './cluster-thread-messages.ts';
 
 /**
- * Returns the slots that the order takes from this node. A key that is written there before the order ends would be
- * lost, so their writes wait.
+ * Returns the slots that the request would remove from this node. Writes to these slots must wait, because a key
+ * written before the request completes would be lost.
  */
 export function slotsAtRisk(order: BusRequest, { nodes: [myself] }: BusView): SlotRange[] {
   if (order.name === 'flushslots' || order.name === 'reset') return myself.slots;
@@ -19,14 +19,17 @@ export function slotsAtRisk(order: BusRequest, { nodes: [myself] }: BusView): Sl
 }
 
 /**
- * Returns true if the order counts keys or lets a slot come back. The keys of lost slots must be gone before such an
- * order.
+ * Returns true if the request checks for keys or can give a slot back to this node. The keys of lost slots must be
+ * deleted before such a request runs.
  */
 export function dependsOnKeys({ name }: BusRequest): boolean {
   return ['addslots', 'setslot-importing', 'setslot-node', 'flushslots', 'replicate', 'reset'].includes(name);
 }
 
-/** Returns the order, with `hasKeys` if its command needs that. For those it briefly takes all latches. */
+/**
+ * Converts a request to a command for the cluster thread. If the command needs `hasKeys`, briefly takes all latches to
+ * compute it.
+ */
 export async function commandOf(order: BusRequest, access: ShardAccess): Promise<NumberedCommand['command']> {
   const { spaces, shardOfSlot } = access;
   let hasKeys = false;

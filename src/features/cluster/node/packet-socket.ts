@@ -1,12 +1,16 @@
 /**
- * One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together.
+ * One cluster bus connection: splits its input into packets, and corks the socket so that the packets of one event loop
+ * turn are sent together.
  */
 import type { Socket } from 'node:net';
 import { isGranted } from '../../../../native-free-shm/system-room.ts';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-codec.ts';
 
-/** Limits the packets of an unknown node, and the answers that it has not read. Heartbeats are shorter. */
+/**
+ * Limit on the packet size of an unknown node, and on the replies that such a node leaves unread. Heartbeats are always
+ * smaller.
+ */
 export const STRANGER_BYTES = 1 << 20;
 
 interface PacketSink {
@@ -15,7 +19,10 @@ interface PacketSink {
   knows(node: string): boolean;
 }
 
-/** Starts to read at once. The sink gets views of the input, not copies, and may get `onEnd` more than once. */
+/**
+ * Starts reading immediately. The sink receives views of the input buffer, not copies, and its `onEnd` may be called
+ * more than once.
+ */
 export class PacketSocket {
   readonly socket: Socket;
   readonly createdMs = Date.now();
@@ -48,8 +55,8 @@ export class PacketSocket {
   }
 
   /**
-   * Collects input and passes on whole packets. Memory grows with the bytes that have come, not with the length that a
-   * packet claims.
+   * Buffers input and passes complete packets to the sink. The buffer grows with the bytes actually received, not with
+   * the length that a packet declares.
    */
   private receive(chunk: Buffer): void {
     const { input } = this;
@@ -66,7 +73,8 @@ export class PacketSocket {
   }
 
   /**
-   * Returns the length of the next packet, or of the part that decides about it. Returns -1 if the packet is refused.
+   * Returns the length of the next packet or, if too few bytes have arrived to validate that length, the number of
+   * bytes needed to do so. Returns -1 if the packet is rejected.
    */
   private bytesToAwait(bytes: Buffer): number {
     if (bytes.length < PREFIX_BYTES) return PREFIX_BYTES;

@@ -1,6 +1,4 @@
-/**
- * Ends the waiting of blocked clients, and subscriptions to shard channels, when this node no longer serves their slot.
- */
+/** Unblocks clients and cancels shard channel subscriptions when this node no longer serves their slot. */
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
@@ -10,7 +8,7 @@ import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import type { SlotGate } from './slot-gate.ts';
 import type { SlotOwners } from './slot-view.ts';
 
-/** Serves the clients of one worker. A blocked client gets MOVED or CLUSTERDOWN as its reply. */
+/** Handles the clients of one worker. A blocked client receives MOVED or CLUSTERDOWN as its reply. */
 export class LostSlots {
   private readonly gate: SlotGate;
   private readonly blocked: BlockedClients;
@@ -29,7 +27,8 @@ export class LostSlots {
     const { owners } = this.gate.view;
     const isNew = owners !== this.checked;
     this.checked = owners;
-    // With cluster-allow-reads-when-down, XREAD can block while no write can come.
+    // Check on every call while the cluster is down: with cluster-allow-reads-when-down, XREAD can still block although
+    // no write can arrive.
     if (isNew || !owners.layout.isUp) this.blocked.endRefused(this.refuse);
     if (isNew) this.unsubscribe();
   }

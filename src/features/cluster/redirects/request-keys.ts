@@ -1,6 +1,6 @@
 /**
- * The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the
- * reply.
+ * Finds the keys of a request: the keys of a command or of all commands of an EXEC, plus the key in which CLIENT ONCE
+ * stores the reply.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
@@ -19,22 +19,22 @@ export interface Presence {
   hasMissing: boolean;
   /** MIGRATE has locked one of the keys. */
   hasLocked: boolean;
-  /** The request names different keys. */
+  /** The request contains at least two distinct keys. */
   hasSeveral: boolean;
 }
 
-/** Returns true if the command's keys are shard channels, which have slots but no entries. */
+/** Returns true if the command's key arguments are shard channels, which hash to slots but are not in the keyspace. */
 export function namesChannels(command: CommandInfo): boolean {
   return command.spec.group === 'pubsub';
 }
 
-/** Is reused for each request: its fields describe the one that `locate` has seen last. */
+/** One instance is reused for all requests. Its fields describe the request last passed to `locate`. */
 export class RequestKeys {
   /** The slot of the first key, or NO_SLOT. `locate` sets it. */
   slot = NO_SLOT;
   /** True if another key is in another slot. `locate` sets it. */
   crossesSlots = false;
-  /** True if all its keys are shard channels. `locate` sets it. */
+  /** True if all key arguments of the request are shard channels. `locate` sets it. */
   hasOnlyChannels = false;
   private readonly executor: Executor;
   private readonly queued = new Args();
@@ -63,8 +63,8 @@ export class RequestKeys {
   }
 
   /**
-   * Finds out which keys exist. Call it after `locate`, under the latch of `shard`. It changes nothing: an expired key
-   * counts as missing, and stays.
+   * Determines which keys of the request exist. Call it after `locate`, while holding the latch of `shard`. It is
+   * read-only: an expired key counts as missing, but is not deleted.
    */
   presence(session: Session, request: CommandInfo, args: Args, nowMs: number): Presence {
     const ks = this.executor.ctx.spaces[this.shard];
@@ -107,7 +107,10 @@ export class RequestKeys {
   }
 }
 
-/** Returns true if this is the request that CLIENT ONCE has announced, and not a part of it. */
+/**
+ * Returns true if this is the top-level request whose reply CLIENT ONCE stores, rather than a command queued or
+ * executed within that request.
+ */
 export function storesReply({ onceNumber, isExecuting, multi }: Session, command: CommandInfo): boolean {
   if (onceNumber <= 0 || isExecuting) return false;
   return multi === null ? command.isWrite || command.isScript : command.runsTransaction;

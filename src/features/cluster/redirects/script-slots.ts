@@ -1,6 +1,6 @@
 /**
- * The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that
- * has partly run.
+ * Slot checks for the commands that a script calls. They fail with an error instead of a redirection, because a client
+ * must not retry a script that has partly run.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
@@ -17,7 +17,10 @@ const WHILE_DOWN = new Map<string, string>([
   [SLOT_ERROR.onlyReads, 'ERR Script attempted to execute a write command while the cluster is down and readonly'],
 ]);
 
-/** Tracks one script at a time, from `begin` on. A script that begins with NO_SLOT gets the slot of its first key. */
+/**
+ * Tracks one script at a time, starting at `begin`. A script that begins with NO_SLOT is bound to the slot of the first
+ * key that it accesses.
+ */
 export class ScriptSlots {
   private readonly gate: SlotGate;
   private latch: (shard: number) => boolean = () => false;

@@ -11,7 +11,10 @@ export const SLOT_ERROR = {
   notInSnapshot: 'SNAPSHOT This node did not have the whole slot when the snapshot began',
 } as const;
 
-/** Returns the error without its minus, such as `MOVED 12 host:6379`. The port is the TLS port for a TLS client. */
+/**
+ * Returns a redirection error without the leading `-`, such as `MOVED 12 host:6379`. A TLS client is given the TLS
+ * port.
+ */
 export function redirection(kind: 'MOVED' | 'ASK', slot: number, node: SlotNode, { server, isTls }: Session): string {
   const type = server.settings.text('cluster-preferred-endpoint-type');
   const host = type === 'ip' ? node.ip : type === 'hostname' ? node.hostname || '?' : '';

@@ -1,8 +1,8 @@
 /**
- * The gate of cluster mode: does this node serve the slot of a request? The answer holds while the state word stays the
- * same (rule "decide under the latch"). In an open slot it also depends on which keys are here
- * (rule "open slots are decided under the latch"). The verdict BUSY means that the request waits until its slot is
- * released, or its keys have moved.
+ * The admission check of cluster mode: decides whether this node serves the slot of a request. The verdict is valid as
+ * long as the state word is unchanged (rule "decide under the latch"). In an open (migrating or importing) slot, it
+ * also depends on which keys exist locally (rule "open slots are decided under the latch"). The verdict BUSY means that
+ * the request waits until its slot is released, or until its keys have been migrated.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { type AdmissionResult, BUSY, CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
@@ -35,10 +35,13 @@ function runsScripts({ multi }: Session, command: CommandInfo): boolean {
   return command.runsTransaction ? multi!.commands.some(({ isScript }) => isScript) : command.isScript;
 }
 
-/** Serves one worker. After the verdict REDIRECT, `error` has the reply until the next request is checked. */
+/**
+ * One instance per worker. After the verdict REDIRECT, `error` contains the error reply until the next request is
+ * checked.
+ */
 export class SlotGate {
   readonly view: SlotView;
-  /** The keys of the last request that `admit` has seen. */
+  /** The keys of the request last passed to `admit`. */
   readonly keys: RequestKeys;
   error = '';
   private readonly executor: Executor;
@@ -54,8 +57,8 @@ export class SlotGate {
   }
 
   /**
-   * Makes the view at least as new as the state word `bits`. A running script keeps its view: other clients get BUSY
-   * meanwhile.
+   * Updates the view so that it is at least as new as the state word `bits`. The view is not updated while a script
+   * runs; other clients get BUSY during that time.
    */
   follow(bits: number): void {
     if ((bits & GENERATION_BITS) === this.generation || this.executor.ctx.inScript) return;
@@ -64,7 +67,8 @@ export class SlotGate {
   }
 
   /**
-   * Does the short check for a command with one key, of a client without a mode. If it returns false, `admit` decides.
+   * Fast path for a single-key command of a client without a mode (`Session.hasMode`). Returns true if the command may
+   * run; otherwise `admit` must decide.
    */
   isFree(session: Session, command: CommandInfo, slot: number): boolean {
     const free = this.free[slot];
@@ -108,15 +112,16 @@ export class SlotGate {
   }
 
   /**
-   * Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs.
+   * Returns BUSY for a script that declares no keys while any slot is held: the script may access any slot, and cannot
+   * wait once it has started.
    */
   private admitKeyless(session: Session, command: CommandInfo): AdmissionResult {
     return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
   /**
-   * Decides about shard channels. The source serves the channels of an open slot, and replicas serve those of their
-   * master.
+   * Returns the verdict for shard channels. The source node serves the channels of an open slot, and replicas serve the
+   * channels of their master.
    */
   private admitChannels(session: Session, slot: number): AdmissionResult {
     const { owners } = this.view;
@@ -147,8 +152,8 @@ export class SlotGate {
   }
 
   /**
-   * Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need
-   * no waiting.
+   * Checks the keys immediately if their latch can be acquired by spinning. This lets MULTI reject a command when it is
+   * queued, and sends most ASK replies without waiting.
    */
   private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
     const { ctx, latching } = this.executor;
@@ -162,8 +167,8 @@ export class SlotGate {
   }
 
   /**
-   * Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's
-   * shard.
+   * Returns the final verdict, based on which keys exist. Call it after the verdict CONFIRM, while holding the latch of
+   * the slot's shard.
    */
   admitKeys(
     session: Session,
@@ -175,11 +180,12 @@ export class SlotGate {
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
     if (!hasMissing || (target === undefined && !hasSeveral)) return RUN;
-    // A key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would
-    // then undo its write.
+    // Wait for MIGRATE: a key may expire or be evicted while its copy is in flight. After an ASK, the client could
+    // reach the target before the copy, which would then overwrite the client's write.
     if (hasLocked) return BUSY;
     this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
-    // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target.
+    // Delay the reply until the key's deletion is durable. If a crash restored the key here, it would hide the client's
+    // write on the target.
     this.executor.batch.touch(shard);
     return REDIRECT;
   }

@@ -23,7 +23,7 @@ export class SlotPlacement extends Placement {
   private readonly scripts: ScriptSlots;
   private readonly lostSlots: LostSlots;
 
-  /** Takes over the decisions of `engine`. */
+  /** Installs this object as the placement of `engine`. */
   constructor(table: SlotTable, engine: Engine) {
     super();
     this.view = new SlotView(table);
@@ -50,9 +50,9 @@ export class SlotPlacement extends Placement {
 
   override confirm(session: Session, command: CommandInfo, args: Args): Exclude<AdmissionResult, typeof CONFIRM> {
     const { gate, executor } = this;
-    // A script that starts again has used the gate for its commands.
+    // Locate the keys again: if a script is being restarted, its commands have overwritten `gate.keys`.
     gate.keys.locate(session, command, args);
-    // Without that latch the request uses no key: it names only channels, or fails.
+    // If that latch is not held, the request accesses no key: it names only channels, or it fails.
     if (!executor.ctx.holds(gate.keys.shard)) return RUN;
     return this.withError(gate.admitKeys(session, command, args, executor.enterShards()));
   }

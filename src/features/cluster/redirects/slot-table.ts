@@ -1,13 +1,13 @@
 /**
- * The slot table says which node serves each slot, and in which slots writes wait. Workers decide by a copy
- * (slot-view.ts).
+ * The shared slot table stores which node serves each slot, and which slots are held (their writes, or all their
+ * commands, must wait). Each worker routes by its own copy (slot-view.ts).
  *
  *   layout   a SlotLayout as JSON
- *   holds    Int32: number of changes | number of holds in all slots | for each slot: holds of writes, and in the upper half holds of all commands
+ *   holds    Int32: change counter | total number of holds | per slot: write holds (low 16 bits), command holds (high 16 bits)
  *
- * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes
- * the gate again. A thread that takes a shard's latch after the change has seen the last command that ran there by the
- * old table.
+ * A change takes no latch. It increments the generation of the state word, so every command that has not acquired its
+ * latches yet passes the gate again. Once a thread has acquired a shard's latch after the change, the last command
+ * admitted to that shard under the old table has completed.
  */
 
 import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
@@ -28,7 +28,7 @@ export interface SlotNode {
   /** The ports for clients, or 0 where there is none. */
   port: number;
   tlsPort: number;
-  /** The id of its master, or null if it is a master. */
+  /** The ID of the node's master, or null if the node is a master. */
   master: string | null;
   slots: Ranges;
 }
@@ -36,7 +36,7 @@ export interface SlotNode {
 export interface SlotLayout {
   /** True if cluster_state is ok. */
   isUp: boolean;
-  /** This node comes first. */
+  /** The first element is this node. */
   nodes: readonly SlotNode[];
   migrating: readonly (readonly [slot: number, target: string])[];
   importing: readonly (readonly [slot: number, source: string])[];
@@ -47,7 +47,7 @@ const ALL_HOLDS = 1;
 const FIRST_SLOT = 2;
 const FULL_HOLD = 1 << 16;
 
-/** This is enough for a node per slot, with the longest names. */
+/** Maximum size of the layout. It is sufficient for one node per slot, each with names of maximum length. */
 const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
 
 export interface SlotTableMemory {
@@ -82,7 +82,7 @@ export class SlotTable {
     this.owners = new ShardOwners(shared.owners);
   }
 
-  /** A number that differs after each change. */
+  /** A counter that is incremented by every change of the layout or the holds. */
   get version(): number {
     return Atomics.load(this.holds, CHANGES);
   }
@@ -101,8 +101,8 @@ export class SlotTable {
   }
 
   /**
-   * Makes writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go
-   * on.
+   * Makes client writes to these slots wait until `releaseWrites`. Holds are counted, so each call needs its own
+   * release. Expiry, eviction and FLUSHALL are not affected.
    */
   holdWrites(slots: Ranges): void {
     this.addHolds(slots, 1);
@@ -112,7 +112,7 @@ export class SlotTable {
     this.addHolds(slots, -1);
   }
 
-  /** Works like `holdWrites`, but reads wait, too. */
+  /** Like `holdWrites`, but reads also wait, until `releaseCommands`. */
   holdCommands(slots: Ranges): void {
     this.addHolds(slots, FULL_HOLD);
   }
@@ -121,7 +121,7 @@ export class SlotTable {
     this.addHolds(slots, -FULL_HOLD);
   }
 
-  /** Returns the slots in which writes wait. The value is true if reads wait, too. */
+  /** Returns the held slots. The value is true if all commands wait, and false if only writes wait. */
   heldSlots(): Map<number, boolean> {
     const held = new Map<number, boolean>();
     if (Atomics.load(this.holds, ALL_HOLDS) === 0) return held;

@@ -4,7 +4,7 @@
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotLayout, SlotNode, SlotTable } from './slot-table.ts';
 
-/** What a slot allows without a further check. `reads` stands for the reads of clients that have sent READONLY. */
+/** Which commands a slot admits without further checks. `reads` means the reads of clients that have sent READONLY. */
 export const FREE = { nothing: 0, reads: 1, all: 2 } as const;
 
 const NO_LAYOUT: SlotLayout = { isUp: false, nodes: [], migrating: [], importing: [] };
@@ -19,10 +19,10 @@ function mark(table: Int16Array | Uint8Array, ranges: SlotNode['slots'], value: 
   for (const range of ranges) for (let slot = range[0]; slot <= range[1]; slot++) table[slot] = value;
 }
 
-/** A layout in the form for look-ups by slot. It never changes. */
+/** An immutable index of a layout, for lookups by slot. */
 export class SlotOwners {
   readonly layout: SlotLayout;
-  /** Slots that this node migrates, with their targets. */
+  /** The slots in the MIGRATING state on this node, each with its target node. */
   readonly targets = new Map<number, SlotNode>();
   readonly imports: ReadonlySet<number>;
   /** The owner of each slot, as an index in `layout.nodes`. */
@@ -56,7 +56,7 @@ export class SlotOwners {
     return this.isReplicated(slot) || (this.isMine(slot) && !this.targets.has(slot));
   }
 
-  /** Writes a FREE number for each slot. */
+  /** Fills `free` with the FREE value of each slot. */
   markFree(free: Uint8Array): void {
     const { isUp, nodes } = this.layout;
     free.fill(FREE.nothing);
@@ -70,7 +70,7 @@ export class SlotOwners {
 /** The owners and held slots as of the last `sync`. */
 export class SlotView {
   readonly table: SlotTable;
-  /** The FREE number of each slot. */
+  /** The FREE value of each slot. */
   readonly free = new Uint8Array(SLOTS);
   owners = new SlotOwners(NO_LAYOUT);
   /** The result of `SlotTable.heldSlots` at the last `sync`. */
@@ -86,7 +86,7 @@ export class SlotView {
     const { table } = this;
     if (table.version === this.version) return;
     let layout: SlotLayout;
-    // The holds and the layout must be of the same moment.
+    // Retry until the holds and the layout come from the same version of the table.
     do {
       this.version = table.version;
       this.held = table.heldSlots();

@@ -1,4 +1,4 @@
-/** Joins the pieces that a source sends into whole records. */
+/** Reassembles the chunks that the source node sends into complete records. */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -8,18 +8,21 @@ import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { MigrationError } from './migration-job.ts';
 
-/** A source sends no value over 1 GiB. The rest is for its key and the command. */
+/** The source sends no value over 1 GiB. The additional 32 MiB allow for the key and the command. */
 const MAX_RECORD_BYTES = 2 ** 30 + 2 ** 25;
 
 /** Returns a new reader that has no limit for the length of a value. */
 export function recordReader(): RequestReader {
   const reader = new RequestReader();
-  // The source has accepted the values already.
+  // Do not apply proto-max-bulk-len: the source has already accepted these values.
   reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   return reader;
 }
 
-/** Keeps the incomplete last record between pieces. `add` throws MigrationError for a malformed or huge record. */
+/**
+ * Buffers an incomplete last record until the next chunk arrives. `add` throws MigrationError for a malformed or
+ * oversized record.
+ */
 export class ImportFrames {
   private readonly input = new ReplyWriter();
   private readonly reader = recordReader();
@@ -29,7 +32,7 @@ export class ImportFrames {
     return this.input.pos > 0;
   }
 
-  /** Returns the records that are complete now, in memory of their own. */
+  /** Appends a chunk, and returns the records that are now complete in a newly allocated buffer. */
   add(piece: Uint8Array): Uint8Array {
     try {
       return this.join(piece);

@@ -1,5 +1,6 @@
 /**
- * The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError.
+ * The source node's connection to the target node. It sends the steps of CLUSTER IMPORTSLOTS, and reports every failure
+ * as a MigrationError.
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -9,16 +10,16 @@ import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
 /**
- * This is below the minimum of proto-max-bulk-len and client-query-buffer-limit, also if two pieces wait in the
- * target's buffer.
+ * The payload size of one DATA step. It stays below the minimum values of proto-max-bulk-len and
+ * client-query-buffer-limit, even when two chunks wait in the target's query buffer.
  */
 const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
 export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
-/** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
+/** While commands are held, the target must reply within the node timeout or within this time, whichever is longer. */
 const MIN_TIMEOUT_MS = 5000;
 
-/** Runs on the acceptor. It logs in with masteruser and masterauth, and its timeout begins as repl-timeout. */
+/** Runs on the acceptor. Authenticates with masteruser and masterauth. The initial timeout is repl-timeout. */
 export class ImportLink {
   private readonly acceptor: Acceptor;
   private readonly link: RespLink;
@@ -35,13 +36,13 @@ export class ImportLink {
     if (password !== '') this.login = user === '' ? ['AUTH', password] : ['AUTH', user, password];
   }
 
-  /** Shortens the timeout for the switch, in which clients wait for each step. */
+  /** Shortens the timeout for the ownership switch, during which clients wait for every step. */
   limitWaiting(): void {
     const timeoutMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), MIN_TIMEOUT_MS);
     this.link.timeoutMs = Math.min(this.link.timeoutMs, timeoutMs);
   }
 
-  /** Sends BEGIN or OUTCOME, which name the whole plan. Returns the reply. */
+  /** Sends BEGIN or OUTCOME, the two steps whose arguments contain the whole migration plan. Returns the reply. */
   describe(step: 'BEGIN' | 'OUTCOME'): Promise<string> {
     const { source, target, slots } = this.plan;
     return this.step(step, [source, target, ...slots.flat()]);

@@ -1,10 +1,10 @@
 /**
- * A slot whose keys are only a copy has a marker key (own-keys.ts). It is written first and deleted last. It reaches
- * journal, snapshots and replicas as any key does, so after a restart or a promotion the node knows which keys to
- * remove.
+ * Marker keys (own-keys.ts) identify slots whose keys are only a non-authoritative copy. A marker is written before the
+ * slot's other keys and deleted after them. It is journaled, saved and replicated like any key, so after a restart or a
+ * promotion the node can determine which keys to delete.
  *
- * The value of a marker is empty, except on a source that may have sent TAKE: the marker of its first slot has a
- * SwitchNote.
+ * A marker's value is empty, except on a source node that may have sent TAKE: there, the marker of the first slot
+ * stores a SwitchIntent.
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -22,21 +22,30 @@ import type { ImportWork, MigrationPlan } from './migration-messages.ts';
 const SLOTS_PER_STEP = 256;
 const MAX_NOTE_BYTES = 256 * 1024;
 
-/** The target may claim the slots of `plan` with an epoch up to `maxEpoch`. */
+/**
+ * The source's durable record of an ownership switch: the target may claim the slots of `plan` with a configEpoch up to
+ * `maxEpoch`.
+ */
 export interface SwitchNote {
   plan: MigrationPlan;
   maxEpoch: number;
 }
 
-/** The text of a note: name source target max-epoch first last … */
+/** The format of a serialized SwitchIntent: name source target max-epoch first last … */
 const NOTE = /^([0-9a-f]{40} ){3}\d{1,15}( \d{1,5} \d{1,5})+$/;
 
-/** Returns the value for a marker key: name, source, target, `maxEpoch`, and the two ends of each range. */
+/**
+ * Serializes a SwitchIntent as the value of a marker key: name, source, target, `maxEpoch`, and the first and last slot
+ * of each range.
+ */
 export function formatNote({ plan, maxEpoch }: SwitchNote): string {
   return [plan.name, plan.source, plan.target, maxEpoch, ...plan.slots.flat()].join(' ');
 }
 
-/** Returns the note in a marker, or null. A client may have written the key, so nothing is trusted. */
+/**
+ * Parses the SwitchIntent in a marker, or returns null. The value is fully validated, because a client may have written
+ * the key.
+ */
 function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
   if (ks.typeOf(marker) !== TYPE_STRING) return null;
   ks.value(marker);
@@ -52,7 +61,7 @@ function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
 
 let requests = 0;
 
-/** Has worker 0 do the work (import-work.ts). */
+/** Runs `work` on worker 0 (import-work.ts). Rejects with MigrationError if it fails. */
 export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Promise<void> {
   const request = ++requests;
   const answer = supervisor.next(0, 'import-worked', (message) => message.request === request);
@@ -62,7 +71,10 @@ export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Pro
   if (errorText !== null) throw new MigrationError(errorText);
 }
 
-/** Returns the slots that have a marker, and the valid notes in those. It takes all latches, in several short steps. */
+/**
+ * Returns the slots that contain a marker, and the valid SwitchIntents stored in those markers. Takes all latches
+ * several times, each time briefly.
+ */
 export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRange[]; notes: SwitchNote[] }> {
   const { spaces, shardOfSlot } = access;
   const marked: number[] = [];
@@ -84,7 +96,10 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
   return { slots: rangesOf(marked), notes: notes.filter((note) => note !== null) };
 }
 
-/** Deletes the markers of the slots that are in `kept`, and all keys of the others. */
+/**
+ * Cleans up the marked `slots`: deletes only the marker in the slots that are in `kept`, and all keys in the other
+ * slots.
+ */
 export async function endMarks(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
   const { effects } = acceptor.features.cluster!;
   const foreign = subtract(slots, kept);

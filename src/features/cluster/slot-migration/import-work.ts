@@ -1,4 +1,7 @@
-/** The work that worker 0 does for an import: markers, records, and the sync of the journals. */
+/**
+ * The steps of a slot import that run on worker 0: writing and deleting markers, applying records, and syncing the
+ * journals.
+ */
 
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
@@ -18,7 +21,7 @@ import { keysInSlots } from './record-slots.ts';
 
 const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
 
-/** Does the work. Returns the text of the error, or null. */
+/** Runs one step of an import. Resolves with an error message, or null on success. */
 export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
   const { slots } = work;
   if (work.type === 'apply') return errorOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
@@ -36,7 +39,7 @@ async function errorOf(work: Promise<void>): Promise<string | null> {
   }
 }
 
-/** Writes a marker with the value `note` into each slot. Returns the text of the error, or null. */
+/** Writes a marker key with the value `note` into each slot. Resolves with an error message, or null on success. */
 export function writeMarkers(
   worker: WorkerThread,
   slots: Iterable<number>,
@@ -55,7 +58,8 @@ async function apply(worker: WorkerThread, slots: SlotRange[], frames: Buffer): 
   if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => entryOf(ks, markerKey(slot)))) === 0)
     throw new MigrationError(FLUSHED);
   await new RecordRunner(worker, WAIT_BITS).run(checkedRecords(worker, slots, frames));
-  // The last value may be large, and a full node would refuse the writes of its own slots, too.
+  // Check memory again afterwards: the last value may be large, and a node at maxmemory would also reject writes to its
+  // own slots.
   if (executor.memory.isRefusing()) throw new MigrationError(NO_MEMORY);
 }
 

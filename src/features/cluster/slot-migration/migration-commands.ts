@@ -1,6 +1,6 @@
 /**
- * The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest
- * (src/features/cluster/slot-migration).
+ * The CLUSTER subcommands for atomic slot migration. The handlers only parse the arguments; the acceptor executes the
+ * requests (src/features/cluster/slot-migration).
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -82,7 +82,7 @@ const parseImport: Parser = (args, { id, record }) => {
     if (typeof plan === 'string') return plan;
     return type === 'begin' ? { type, plan, client: { id, record } } : { type, plan };
   }
-  // The bytes are copied, because a message would carry the whole read buffer.
+  // Copy the bytes, because posting a view to another thread would clone the whole read buffer.
   if (type === 'data' && args.count === 5) {
     const bytes = newArray(Uint8Array, args.length(4));
     args.buf.copy(bytes, 0, args.starts[4], args.ends[4]);

@@ -1,6 +1,6 @@
 /**
- * What an export and an import have in common: the plan, the state that CLUSTER GETSLOTMIGRATIONS shows, and the way
- * they stop.
+ * The base class of slot exports and imports: the plan, the state that CLUSTER GETSLOTMIGRATIONS reports, and
+ * cancellation.
  */
 
 import { pause } from '../../../env/pauses.ts';
@@ -13,10 +13,12 @@ import type { BusView, NodeRecord } from '../bus/bus-types.ts';
 import { intersect, normalize, subtract } from '../bus/slot-ranges.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
-/** Ends a migration. Any other error ends the server. */
+/**
+ * An expected failure that aborts a migration. Any other error, except an allocation failure, terminates the server.
+ */
 export class MigrationError extends Error {}
 
-/** The states have Valkey's names. */
+/** The state names are the same as in Valkey. */
 type JobState =
   | ('connecting' | 'waiting-to-snapshot' | 'snapshotting' | 'replicating' | 'failover-paused')
   | ('receiving-snapshot' | 'waiting-for-paused' | 'cleaning-up')
@@ -27,29 +29,29 @@ export type JobReport = Record<string, string | number>;
 export const FLUSHED = 'Data was flushed';
 export const POLL_MS = 1;
 
-/** Returns the record of a node, which may be this one, or undefined if the view lacks it. */
+/** Returns the record of a node, which may be this node, or undefined if the view does not contain it. */
 export function nodeOf(view: BusView, id: string): NodeRecord | undefined {
   return view.nodes.find((node) => node.id === id);
 }
 
-/** Returns true if the node has each of the slots, which must be normalized. An unknown node gives false. */
+/** Returns true if the node owns all of the slots, which must be normalized. Returns false for an undefined node. */
 export function ownsAll(node: NodeRecord | undefined, slots: SlotRange[]): boolean {
   return node !== undefined && subtract(slots, node.slots).length === 0;
 }
 
-/** Returns true if the node has at least one of the slots, which must be normalized. */
+/** Returns true if the node owns at least one of the slots, which must be normalized. */
 export function ownsAny(node: NodeRecord, slots: SlotRange[]): boolean {
   return intersect(slots, node.slots).length > 0;
 }
 
-/** Runs on the acceptor. `run` resolves also after a MigrationError, and `state` then tells the outcome. */
+/** Runs on the acceptor. `run` also resolves after a MigrationError; `state` then shows the outcome. */
 export abstract class MigrationJob {
   readonly plan: MigrationPlan;
   /** The slots of the plan, in ascending order. */
   readonly slots: SlotRange[];
   state: JobState;
   protected readonly acceptor: Acceptor;
-  /** The reason why the job must stop, or null if it goes on. */
+  /** The reason why the job must stop, or null while it may continue. */
   protected errorText: string | null = null;
   protected isCancelled = false;
   private readonly operation: 'EXPORT' | 'IMPORT';
@@ -66,10 +68,10 @@ export abstract class MigrationJob {
     this.times = { created: now, updated: now, heard: now };
   }
 
-  /** Does the whole job. Throws MigrationError, after it has undone its work. */
+  /** Performs the whole job. On failure, it undoes its work and throws MigrationError. */
   protected abstract work(): Promise<void>;
 
-  /** Stops the job if the cluster no longer fits its plan. */
+  /** Stops the job if the current cluster view conflicts with its plan. */
   checkView(): void {}
 
   async run(): Promise<void> {
@@ -88,7 +90,10 @@ export abstract class MigrationJob {
     }
   }
 
-  /** True while the job can be stopped. Once the target may claim the slots, only the bus decides. */
+  /**
+   * True while the job can be stopped. Once the target may claim the slots, only the cluster protocol determines the
+   * outcome.
+   */
   get canStop(): boolean {
     return this.errorText === null && this.state !== 'failover-granted' && this.state !== 'cleaning-up';
   }
@@ -102,8 +107,8 @@ export abstract class MigrationJob {
   }
 
   /**
-   * Throws if a failover or a shutdown of this node has begun. A switch may give this node a new epoch, which would
-   * beat a replica that is being elected, and undo its writes.
+   * Throws if a failover or a shutdown of this node has begun. An ownership switch may give this node a new
+   * configEpoch, which would override the epoch of a replica being elected, and discard that replica's writes.
    */
   protected throwIfLeaving(): void {
     const { stream, access } = this.acceptor;
@@ -128,7 +133,7 @@ export abstract class MigrationJob {
     for (this.throwIfStopped(); !condition(); this.throwIfStopped()) await pause(POLL_MS);
   }
 
-  /** Waits until the online replicas of this node have all its changes so far. */
+  /** Waits until all online replicas have acknowledged this node's changes so far. */
   protected awaitReplicas(): Promise<void> {
     const { stream } = this.acceptor;
     const offset = stream.changedNow();
@@ -145,7 +150,7 @@ export abstract class MigrationJob {
     return this.plan.slots.map((range) => range.join('-')).join(' ');
   }
 
-  /** Returns the entry for CLUSTER GETSLOTMIGRATIONS. Only an export has a snapshot, and changes to send. */
+  /** Returns the entry for CLUSTER GETSLOTMIGRATIONS. `snapshotBytes` and `unsentBytes` apply only to an export. */
   report(snapshotBytes = 0, unsentBytes = 0): JobReport {
     const { plan, times } = this;
     return {

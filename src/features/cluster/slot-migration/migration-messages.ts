@@ -2,7 +2,7 @@
 
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
-/** One part of CLUSTER MIGRATESLOTS. */
+/** One `SLOTSRANGE … NODE …` clause of CLUSTER MIGRATESLOTS. */
 export interface MigrateSlotsRequest {
   slots: SlotRange[];
   target: string;
@@ -14,7 +14,7 @@ export interface MigrationPlan extends MigrateSlotsRequest {
   source: string;
 }
 
-/** The connection of the source, on the target. */
+/** Identifies the source node's client connection on the target node. */
 export interface ImportClient {
   id: number;
   record: number;
@@ -36,10 +36,10 @@ export type MigrationRequest =
   | { type: 'outcome'; plan: MigrationPlan }
   | ImportStep;
 
-/** The work that the acceptor gives to worker 0. */
+/** The import steps that the acceptor delegates to worker 0. */
 export type ImportWork =
   /** `note` is the value of the markers. */
   | { type: 'mark'; slots: SlotRange[]; note: string }
   | { type: 'unmark' | 'sync'; slots: SlotRange[] }
-  /** `frames` has only whole records. */
+  /** `frames` contains only complete records. */
   | { type: 'apply'; slots: SlotRange[]; frames: Uint8Array };

@@ -1,7 +1,7 @@
 /**
- * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at
- * any time, even after a restart. So no timeout ends the wait: the source must learn of the claim, or make it
- * impossible.
+ * The source node's side of the ownership switch (rule "one node serves a moving slot"). After TAKE, the target may
+ * claim the slots at any time, even after a restart. So the source cannot simply time out: it must either learn of the
+ * claim or make the claim impossible.
  */
 
 import { pause } from '../../../env/pauses.ts';
@@ -17,7 +17,10 @@ import type { MigrationPlan } from './migration-messages.ts';
 
 const ASK_MS = 100;
 
-/** Is used once: `decide`, then `confirm` if that succeeds. The caller holds the slots' commands during `decide`. */
+/**
+ * Single use: call `decide`, then `confirm` if `decide` succeeds. The caller must hold the commands of the slots
+ * (`SlotTable.holdCommands`) during `decide`.
+ */
 export class OwnerSwitch {
   private readonly acceptor: Acceptor;
   private readonly plan: MigrationPlan;
@@ -26,11 +29,11 @@ export class OwnerSwitch {
   private link: ImportLink | null;
   /** The error of the first step that has failed. */
   private errorText: string | null = null;
-  /** The target has said that it will not claim the slots. */
+  /** True if the target has replied that it will not claim the slots. */
   private isRefused = false;
   private isDecided = false;
 
-  /** TAKE is sent on `link`. If that is null, an earlier process may have sent it. */
+  /** TAKE is sent on `link`. Pass null to resume a switch for which an earlier process may have sent TAKE. */
   constructor(acceptor: Acceptor, { plan, maxEpoch }: SwitchNote, link: ImportLink | null) {
     this.acceptor = acceptor;
     this.plan = plan;
@@ -43,7 +46,10 @@ export class OwnerSwitch {
     return this.acceptor.features.cluster!.view;
   }
 
-  /** Returns when the target owns the slots, and throws when it is certain that it does not get them. */
+  /**
+   * Resolves when the target owns the slots. Rejects with MigrationError when it is certain that the target will not
+   * get them.
+   */
   async decide(): Promise<void> {
     this.acceptor.host.watch(this.askTarget());
     try {
@@ -56,10 +62,13 @@ export class OwnerSwitch {
     }
   }
 
-  /** Lets the target serve. If it does not hear this, it begins after the node timeout. */
+  /**
+   * Sends END, which lets the target serve the slots. If END does not arrive, the target starts serving after the node
+   * timeout.
+   */
   async confirm(): Promise<void> {
     const end = (link: ImportLink): Promise<string> => link.step('END');
-    // The old connection may have broken unnoticed.
+    // Retry once on a new connection, because the old connection may have broken unnoticed.
     if ((await this.attempt(end)) === null) await this.attempt(end);
     this.link?.close();
   }
@@ -71,7 +80,7 @@ export class OwnerSwitch {
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
   }
 
-  /** Runs a step and returns its reply, or null if it fails. After a failure the next step has a new connection. */
+  /** Runs a step and returns its reply, or null if it fails. After a failure, the next step opens a new connection. */
   private async attempt(step: (link: ImportLink) => Promise<string>): Promise<string | null> {
     const target = nodeOf(this.view, this.plan.target);
     if (target === undefined) return null;
@@ -95,7 +104,8 @@ export class OwnerSwitch {
         throw new MigrationError(this.errorText ?? 'The claim of the target has lost to a newer epoch');
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.uptimeMs();
-      // Within a node timeout, each node that has heard a claim corrects this one.
+      // The target has failed. Wait one node timeout before overriding its claim: within that time, any node that
+      // received the claim informs this node.
       else if (host.clock.uptimeMs() - aliveMs > settings.number('cluster-node-timeout'))
         await this.outbid(this.maxEpoch);
     }
@@ -104,8 +114,8 @@ export class OwnerSwitch {
   }
 
   /**
-   * Takes an epoch above all that the failed target was allowed to take. It may have a claim on its disk, and this
-   * makes that claim lose.
+   * Takes a configEpoch above the highest that the failed target was allowed to use. The target may have saved a claim
+   * on disk, and the higher epoch overrides that claim.
    */
   private async outbid(epoch: number): Promise<void> {
     const slots = intersect(this.slots, this.view.nodes[0].slots);

@@ -1,6 +1,6 @@
 /**
- * Runs records on a worker, in short turns. As for the commands of a master, there is no gate and no key expires.
- * Unlike those, they go to this node's own replication stream.
+ * Applies records on a worker, in short time slices. As with the commands of a master, admission checks are skipped and
+ * no key expires. Unlike a master's commands, the changes are recorded in this node's own replication stream.
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -27,7 +27,7 @@ export class RecordRunner {
   private readonly reply = new ReplyWriter(1024);
   private turnEndMs = 0;
 
-  /** Records wait while one of these bits of STATE is set. */
+  /** Records wait while any of the STATE bits in `waitBits` is set. */
   constructor(worker: WorkerThread, waitBits: number) {
     this.worker = worker;
     this.applier = new RecordApplier(worker.executor, FROM_SERVER);
@@ -69,7 +69,10 @@ export class RecordRunner {
     this.beginTurn();
   }
 
-  /** Runs a long RESTORE. Its value is built in steps, so that clients of the shard do not wait for it. */
+  /**
+   * Applies a RESTORE with a large payload. The value is built incrementally, so that other clients of the shard are
+   * not blocked.
+   */
   private async runLong(command: Command, args: Args): Promise<void> {
     const { executor, shardSteps } = this.worker;
     this.route(command, args);

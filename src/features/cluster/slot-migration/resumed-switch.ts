@@ -1,13 +1,16 @@
 /**
- * A source has restarted, or its replica has taken over, while the target may still claim the slots. Their commands
- * wait until that is decided.
+ * Resumes an ownership switch after the source node has restarted or failed over, while the target may still claim the
+ * slots. Commands on those slots wait until ownership is decided.
  */
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { endMarks, type SwitchNote } from './import-marks.ts';
 import { MigrationJob } from './migration-job.ts';
 import { OwnerSwitch } from './owner-switch.ts';
 
-/** An export that begins in the state failover-granted, so it cannot be stopped. This node counts as its source. */
+/**
+ * An export that starts in the state failover-granted, so it cannot be stopped. This node acts as the source, even if
+ * it was a replica when the migration began.
+ */
 export class ResumedSwitch extends MigrationJob {
   private readonly ownerSwitch: OwnerSwitch;
 

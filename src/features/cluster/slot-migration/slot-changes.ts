@@ -1,7 +1,7 @@
 /**
- * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream
- * does not keep the changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the
- * target's keys before the switch.
+ * Collects the changes to a set of slots since a snapshot. The changes are copied out of the replication stream as they
+ * occur, so that a slow target does not make the stream retain the changes of all other slots. MULTI and EXEC are
+ * omitted, because no client sees the target's keys before the ownership switch.
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
@@ -18,14 +18,14 @@ import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { FLUSHED } from './migration-job.ts';
 import { keysInSlots } from './record-slots.ts';
 
-/** The event loop runs after this many bytes of the stream. */
+/** `read` returns after this many bytes of the replication stream, so that the event loop can run. */
 const TURN_BYTES = 512 * 1024;
 
-/** Makes the stream keep all that `read` has not reached yet, until `close` is called. */
+/** Until `close` is called, the replication stream retains all bytes that `read` has not consumed yet. */
 export class SlotChanges {
   /** The offset up to which the stream has been read. */
   offset: number;
-  /** The length of the records that `take` would return. */
+  /** The total size of the buffered records that `take` has not returned yet. */
   bytes = 0;
   private readonly stream: StreamLog;
   private readonly commands: CommandDirectory;
@@ -34,7 +34,7 @@ export class SlotChanges {
   private readonly out = new ReplyWriter();
   private pieces: Buffer[] = [];
 
-  /** Call it under all latches, at the cut of the snapshot. */
+  /** Call it under all latches, at the snapshot point. */
   constructor(stream: StreamLog, commands: CommandDirectory, slots: SlotRange[]) {
     this.stream = stream;
     this.commands = commands;
@@ -43,7 +43,7 @@ export class SlotChanges {
     stream.keepFor(this, this.offset);
   }
 
-  /** Reads the next part of the stream. Returns why the migration cannot go on, or null. */
+  /** Reads the next segment of the replication stream. Returns the reason why the migration must fail, or null. */
   read(): string | null {
     try {
       return this.readRecords();
@@ -77,7 +77,7 @@ export class SlotChanges {
     const command = this.commands.lookupOwn(args);
     if (keysInSlots(command, args, this.slots) === 'none')
       return command?.fullName !== 'flushall' && command?.fullName !== 'flushdb';
-    // Each node has its own markers.
+    // Do not copy marker keys, because each node maintains its own.
     if (isMarkerKey(args.buf, args.starts[1], args.ends[1])) return true;
     this.out.array(args.count);
     for (let i = 0; i < args.count; i++) this.out.bulk(args.buf, args.starts[i], args.ends[i]);

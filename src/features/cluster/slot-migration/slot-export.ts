@@ -1,5 +1,6 @@
 /**
- * The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over.
+ * The source side of a slot migration: sends a snapshot, streams the subsequent changes, holds the commands of the
+ * slots, and transfers their ownership.
  */
 
 import { nextIteration, pause } from '../../../env/pauses.ts';
@@ -17,19 +18,22 @@ import { OwnerSwitch } from './owner-switch.ts';
 import { SlotChanges } from './slot-changes.ts';
 import { SlotSnapshot } from './slot-snapshot.ts';
 
-/** The target may know of this many newer epochs than the source. */
+/**
+ * How far the target's new configEpoch may exceed the source's currentEpoch, since the target may know newer epochs
+ * than the source.
+ */
 const EPOCH_MARGIN = 100;
 const KEEP_ALIVE_MS = 250;
 /**
- * Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets
- * its turn, too.
+ * Catching up ends once a round of changes takes less than this time multiplied by the round number. The threshold
+ * grows so that a migration to a high-latency target also completes.
  */
 const ROUND_MS = 10;
 
-/** Needs a target that is in the present view. `cancel` stops it only before the state failover-granted. */
+/** The target must be in the current view. `cancel` takes effect only before the state failover-granted. */
 export class SlotExport extends MigrationJob {
   private readonly link: ImportLink;
-  /** The changes to send. It is set from the cut until the target has them all. */
+  /** The changes to send. Non-null from the snapshot point until the target has received all changes. */
   private changes: SlotChanges | null = null;
   private snapshotBytes = 0;
   private keptAliveMs = 0;
@@ -94,7 +98,10 @@ export class SlotExport extends MigrationJob {
     this.recordContact();
   }
 
-  /** Waits a moment. Both nodes must notice meanwhile if the other one has given up. */
+  /**
+   * Waits for one poll interval, and periodically sends an empty DATA step as a keepalive, so that each node notices if
+   * the other has aborted.
+   */
   private async idle(): Promise<void> {
     await pause(POLL_MS);
     this.throwIfStopped();
@@ -133,7 +140,7 @@ export class SlotExport extends MigrationJob {
     this.changes = null;
   }
 
-  /** Sends all changes so far, and resolves when they are on the target's disk and replicas. */
+  /** Sends all changes so far, and resolves when they are on the target's disk and on its online replicas. */
   private async sendChanges(): Promise<void> {
     const changes = this.changes!;
     const end = this.acceptor.stream.headNow();
@@ -160,8 +167,8 @@ export class SlotExport extends MigrationJob {
   // ---- switch
 
   /**
-   * Writes a note and hands the slots over. The note outlives this process, so its successor knows that the target may
-   * claim (resumed-switch.ts).
+   * Persists a SwitchIntent, then transfers ownership. The intent survives this process, so that after a restart or a
+   * failover the source knows that the target may claim the slots (resumed-switch.ts).
    */
   private async switchWithNote(): Promise<void> {
     const { acceptor, plan } = this;
@@ -173,7 +180,7 @@ export class SlotExport extends MigrationJob {
       await this.catchUp();
       await this.handOver(note);
     } finally {
-      // The marker of a lost slot goes with its keys.
+      // Delete the marker only if this node kept the slot. The marker of a lost slot is deleted together with its keys.
       if (ownsAll(this.view.nodes[0], slots)) await askWorker(acceptor, { type: 'unmark', slots });
     }
   }
@@ -199,8 +206,8 @@ export class SlotExport extends MigrationJob {
   }
 
   /**
-   * Waits for the commands that had their latches before the hold, and for the blocked clients that they wake
-   * (rule "serve before release").
+   * Waits for the commands that acquired their latches before the slots were held, and for the blocked clients that
+   * those commands wake (rule "serve before release").
    */
   private async awaitLastCommand(): Promise<void> {
     const { access } = this.acceptor;

@@ -1,6 +1,6 @@
 /**
- * The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it
- * does not get the slots.
+ * The target side of a slot migration: executes the steps of CLUSTER IMPORTSLOTS in order, and deletes the imported
+ * keys if it does not obtain the slots.
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -13,16 +13,19 @@ import type { ImportClient, ImportStep, MigrationPlan } from './migration-messag
 
 const WATCH_MS = 50;
 
-/** Hides the slots while their keys are only a copy. It stops if `client` leaves, or is silent for repl-timeout. */
+/**
+ * Hides the slots from clients while their keys are only a copy. The import stops if `client` disconnects, or sends
+ * nothing for repl-timeout.
+ */
 export class SlotImport extends MigrationJob {
   private readonly client: ImportClient;
   private readonly frames = new ImportFrames();
-  /** Resolves when the steps so far are over. */
+  /** Resolves when all steps enqueued so far have finished. */
   private steps: Promise<unknown> = Promise.resolve();
   private openSteps = 0;
   /**
-   * The time since the last step. It is counted, not measured: while this process stands still, the source is not
-   * silent.
+   * The time since the last step. It is accumulated per watch interval instead of read from the clock, so that a stall
+   * of this process does not count as a timeout of the source.
    */
   private silentMs = 0;
   /** The time at which the claim was announced, on the monotonic clock. */
@@ -73,8 +76,10 @@ export class SlotImport extends MigrationJob {
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
     if (!ownsAny(this.view.nodes[0], this.slots)) return true;
     const timeoutMs = settings.number('cluster-node-timeout');
-    // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also
-    // be cut off, and not know it yet. Then nobody has heard the claim, and the source will outbid it.
+    // Without END, serve the slots only after the node timeout, and only if a majority of the masters has responded
+    // since the claim. The source may have died, which is safe because it serves nothing until it has asked for the
+    // outcome (resumed-switch.ts). But this node may instead be partitioned: then no node has received the claim, and
+    // the source will override it.
     const { clock } = this.acceptor.host;
     const claimedUnixMs = this.claimedMs + clock.wallMs() - clock.monotonicMs();
     return this.silentMs > timeoutMs && this.hasMajoritySince(claimedUnixMs + timeoutMs / 2);
@@ -91,7 +96,7 @@ export class SlotImport extends MigrationJob {
 
   // ---- steps
 
-  /** Runs `step` after the earlier ones. If it throws MigrationError, the import ends. */
+  /** Runs `step` after all earlier steps. If it throws MigrationError, the import stops. */
   private enqueue(step: () => Promise<void> | void): Promise<void> {
     this.openSteps++;
     this.recordContact();
@@ -106,7 +111,7 @@ export class SlotImport extends MigrationJob {
   begin(): Promise<void> {
     return this.enqueue(async () => {
       const { effects } = this.acceptor.features.cluster!;
-      // Keys from an earlier time would come back to life.
+      // Delete any stale keys in these slots first; they would otherwise become visible again.
       effects.dropKeys(this.slots);
       await effects.keysDropped;
       await askWorker(this.acceptor, { type: 'mark', slots: this.slots, note: '' });
@@ -125,10 +130,14 @@ export class SlotImport extends MigrationJob {
     });
   }
 
-  /** Stops the import if it can. When the promise resolves, this node has claimed the slots, or never will. */
+  /**
+   * Stops the import if that is still possible. When the promise resolves, this node has either claimed the slots or
+   * never will.
+   */
   settle(): Promise<unknown> {
     this.stop('The source has given up');
-    // A step that waits for a pause of this node must not delay the source's clients.
+    // Wait for pending steps only if the claim has begun. A step that is blocked by a client pause on this node must
+    // not delay the source's clients.
     return this.state === 'failover-granted' ? this.enqueue(() => {}) : Promise.resolve();
   }
 
@@ -137,8 +146,8 @@ export class SlotImport extends MigrationJob {
   }
 
   /**
-   * Makes the keys survive a crash and a failover of this node, with any appendfsync, because the source will delete
-   * its own.
+   * Syncs the imported keys to disk, regardless of appendfsync, and waits for the replicas. The keys must survive a
+   * crash or a failover of this node, because the source will delete its copies.
    */
   private async sync(): Promise<void> {
     if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
@@ -147,13 +156,13 @@ export class SlotImport extends MigrationJob {
   }
 
   /**
-   * Claims the slots. Their commands wait until the source has accepted the claim: it may have got a higher epoch
-   * meanwhile.
+   * Claims the slots on the cluster bus. Their commands wait until the source has accepted the claim, because the
+   * source may have obtained a higher configEpoch in the meantime.
    */
   private async claim(epoch: number, maxEpoch: number): Promise<void> {
     const { cluster } = this.acceptor.features;
     const { slots, plan } = this;
-    // FLUSHALL may have come since SYNC.
+    // Applying an empty chunk verifies that the marker still exists: FLUSHALL may have run since SYNC.
     await this.apply(new Uint8Array());
     this.throwIfStopped();
     this.throwIfLeaving();

@@ -1,4 +1,6 @@
-/** The migrations of this node, on the acceptor: checks and starts them, and answers their commands. */
+/**
+ * Manages this node's slot migrations on the acceptor: validates and starts them, and executes the related commands.
+ */
 
 import { randomHex } from '../../../env/random.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -30,11 +32,11 @@ function refuseIf(condition: boolean, error: string): void {
 /** Keeps the running exports and imports, and the reports of the last finished ones. */
 export class SlotMigrations {
   private readonly acceptor: Acceptor;
-  /** The running jobs, oldest first, each with a promise of its end. */
+  /** The running jobs, oldest first, each with a promise that resolves when the job has finished. */
   private readonly running = new Map<MigrationJob, Promise<void>>();
   /** The reports of finished jobs, newest first. */
   private readonly finished: JobReport[] = [];
-  /** Resolves when what was left of earlier migrations is gone. */
+  /** Resolves when the leftovers of interrupted migrations have been cleaned up. */
   private swept: Promise<unknown> = Promise.resolve();
   private wasReplica = false;
 
@@ -54,7 +56,7 @@ export class SlotMigrations {
     return [...this.running.keys()].some((job) => hasSlot(job.slots, slot));
   }
 
-  /** Checks the migrations against a new view. Call it before the workers know that view. */
+  /** Checks the running migrations against a new view. Call it before that view is published to the workers. */
   checkView(): void {
     for (const job of this.running.keys()) job.checkView();
     if (this.wasReplica && this.isMaster) this.acceptor.host.watch(this.sweep());
@@ -62,17 +64,17 @@ export class SlotMigrations {
   }
 
   /**
-   * Begins to finish what interrupted migrations have left, at the start and after a promotion. Returns the slots whose
-   * keys will be deleted.
+   * Starts recovering from interrupted migrations, at startup and after a promotion. Returns the slots whose keys will
+   * be deleted.
    */
   async sweep(): Promise<SlotRange[]> {
     if (!this.isMaster) return [];
     const { acceptor } = this;
     const table = acceptor.features.cluster!.table;
     const own = this.view.nodes[0].slots;
-    // A note may forbid serving some of these slots.
+    // Hold all own slots until the markers have been read: a SwitchIntent may forbid serving some of them.
     table.holdCommands(own);
-    // A source that has died right after the switch has marked only its first slot.
+    // Include all slots of each SwitchIntent: a source that died right after the switch has marked only its first slot.
     const marks = readMarks(acceptor).then(({ slots, notes }) => {
       return { notes, slots: normalize([...slots, ...notes.flatMap(({ plan }) => plan.slots)]) };
     });
@@ -89,8 +91,8 @@ export class SlotMigrations {
   }
 
   /**
-   * Returns the slots of other nodes. Slots without an owner do not count: a backup on a new node may have the only
-   * copy of their keys.
+   * Returns the slots that other nodes own. Unassigned slots are excluded: a backup restored on a new node may contain
+   * the only copy of their keys.
    */
   private foreignSlots(): SlotRange[] {
     return normalize(this.view.nodes.slice(1).flatMap(({ slots }) => slots));
@@ -162,9 +164,10 @@ export class SlotMigrations {
 
   // ---- the source
 
-  /** Starts all orders, or none. */
+  /** Starts all requested migrations, or none if any of them is invalid. */
   private async migrate(orders: readonly MigrateSlotsRequest[]): Promise<void> {
-    // Clients see the new owner a moment before its import ends.
+    // Wait for imports of these slots that are finishing: clients see this node as the new owner shortly before its
+    // import job ends.
     const jobs = this.jobsIn(normalize(orders.flatMap(({ slots }) => slots)));
     await this.awaitEnds(jobs.filter((job) => job instanceof SlotImport && !job.canStop));
     this.checkRole();
@@ -212,7 +215,7 @@ export class SlotMigrations {
   private async beginImport(plan: MigrationPlan, client: ImportClient): Promise<void> {
     const slots = normalize(plan.slots);
     this.checkIdentity(plan);
-    // A source has only one export of a slot at a time, so it has given up the earlier import.
+    // A source runs only one export of a slot at a time, so a new BEGIN means that it has abandoned the earlier import.
     for (const job of this.jobsIn(slots)) if (job.plan.source === plan.source) job.stop('The source has begun again');
     await this.awaitEnds(this.jobsIn(slots).filter((job) => !job.canStop));
     this.checkRole();
@@ -241,8 +244,8 @@ export class SlotMigrations {
   }
 
   /**
-   * Answers OUTCOME with KEPT or TAKEN. It needs no job, because this node may have restarted. Its replica may have the
-   * slots by now.
+   * Replies to OUTCOME with KEPT or TAKEN. The reply is derived from the view rather than from a job, because this node
+   * may have restarted. One of its replicas may own the slots by now.
    */
   private async outcome(plan: MigrationPlan): Promise<string> {
     this.checkIdentity(plan);

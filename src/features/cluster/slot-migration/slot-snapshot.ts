@@ -1,6 +1,6 @@
 /**
- * A snapshot of some slots as RESTORE commands. The background thread walks their tables in the index by slot, and
- * writes into a pipe.
+ * A snapshot of a set of slots, encoded as RESTORE commands. The background thread iterates over the slots' tables in
+ * the per-slot index, and writes to a pipe.
  */
 import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
@@ -16,14 +16,16 @@ const PIPE_BYTES = 4 * 2 ** 20;
 const READER = 0;
 const REFUSING_BITS = LOADING_BITS | STATE.shuttingDown | STATE.replica;
 
-/** Is made by `begin`, and must be closed. `begin` and `read` throw MigrationError if the snapshot fails. */
+/** Create it with `begin`, and always `close` it. `begin` and `read` throw MigrationError if the snapshot fails. */
 export class SlotSnapshot {
   private readonly acceptor: Acceptor;
   private readonly pipe: BroadcastPipe;
   private readonly written: Promise<SaveResult>;
   private result: SaveResult | null = null;
 
-  /** Starts the snapshot. No other snapshot may be running. `atCut` runs under all latches. */
+  /**
+   * Starts the snapshot. No other snapshot may be running. `atCut` is called at the snapshot point, under all latches.
+   */
   static async begin(acceptor: Acceptor, slots: SlotRange[], atCut: () => void): Promise<SlotSnapshot> {
     const { access, snapshots } = acceptor;
     const { spaces, shardOfSlot } = access;
@@ -56,7 +58,8 @@ export class SlotSnapshot {
   }
 
   /**
-   * Reads the next bytes into `to` and returns them; there may be none yet. Returns null when the snapshot is complete.
+   * Reads the next bytes into `to` and returns them. The result is empty if no bytes are available yet, and null when
+   * the snapshot is complete.
    */
   read(to: Buffer): Buffer | null {
     const bytes = this.pipe.read(READER, to);
@@ -65,7 +68,7 @@ export class SlotSnapshot {
     return bytes === PIPE.ended ? null : to.subarray(0, bytes);
   }
 
-  /** Stops the snapshot if it still runs. Returns the memory that it has taken. */
+  /** Stops the snapshot if it is still running. Returns the bytes of copy-on-write memory that it used. */
   async close(): Promise<number> {
     if (this.result === null) this.acceptor.saves[SAVE.stop] = 1;
     return (await this.written).keptBytes;

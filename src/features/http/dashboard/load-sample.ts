@@ -1,9 +1,9 @@
 /**
- * A column of the charts, and how it follows from two moments. The server computes those of the last hour, and the page
- * the newer ones.
+ * Computes one chart sample from two readings of the server's counters. The server computes the samples of the last
+ * hour, and the page computes newer samples.
  */
 
-/** The server's counts since its start, without what the dashboard itself has caused, and its present sizes. */
+/** The server's cumulative counters, excluding the dashboard's own load, and its current gauges (memory, clients). */
 export interface Totals {
   readonly timeMs: number;
   readonly commands: number;
@@ -12,15 +12,16 @@ export interface Totals {
   readonly errors: number;
   readonly evicted: number;
   readonly expired: number;
-  /** The bytes from and to clients. */
+  /** The bytes received from and sent to clients. */
   readonly received: number;
   readonly sent: number;
-  /** The bytes that maxmemory counts, and those that the process holds. */
+  /** The memory that counts towards maxmemory, and the resident set size of the process, in bytes. */
   readonly memory: number;
   readonly resident: number;
   readonly clients: number;
   /**
-   * Calls of all commands by the time that they took: the longest time of each step, and how many calls fell into it.
+   * The latency histogram of all commands: the upper bound of each bucket in µs, and the number of calls in that
+   * bucket.
    */
   readonly latency: readonly (readonly [micros: number, calls: number])[];
 }
@@ -31,7 +32,10 @@ export const MEASURES = [
 ];
 export type Measure = (typeof MEASURES)[number];
 
-/** Counts are per second. A value is null if there is nothing to show, such as the latency while no command ran. */
+/**
+ * Counters are converted to rates per second. A value is null if it is undefined, such as the latency while no command
+ * ran.
+ */
 export type Sample = { readonly timeMs: number } & { readonly [Name in Measure]: number | null };
 
 /** Returns a sample with the values that `read` gives. `index` is the position in MEASURES. */
@@ -39,25 +43,28 @@ export function sampleOf(timeMs: number, read: (index: number) => number | null)
   return { timeMs, ...Object.fromEntries(MEASURES.map((name, index) => [name, read(index)])) } as Sample;
 }
 
-/** Returns a sample that makes a gap in the charts. */
+/** Returns a sample whose values are all null, which the charts draw as a gap. */
 export function emptySample(timeMs: number): Sample {
   return sampleOf(timeMs, () => null);
 }
 
-/** Returns at least 0.001, so that a rate can always be divided by it. */
+/** Returns the elapsed seconds, but at least 0.001, so that the result is always a valid divisor. */
 export function secondsBetween(before: Totals, now: Totals): number {
   return Math.max(0.001, (now.timeMs - before.timeMs) / 1000);
 }
 
 /**
- * Returns the growth of a count, or 0 if it has fallen. CONFIG RESETSTAT does that, and so does a request of the
- * dashboard that ends between two readings.
+ * Returns the increase of a counter, or 0 if it has decreased. A counter can decrease after CONFIG RESETSTAT, and when
+ * a dashboard request completes between two readings and its load is subtracted.
  */
 export function grownBy(before: number, now: number): number {
   return Math.max(0, now - before);
 }
 
-/** Returns the rates per second and the latencies in µs between two moments, with the time and the sizes of `now`. */
+/**
+ * Returns the rates per second and the latencies in µs between two readings. The timestamp and the gauges are those of
+ * `now`.
+ */
 export function sampleBetween(before: Totals, now: Totals): Sample {
   const seconds = secondsBetween(before, now);
   const rate = (name: Exclude<keyof Totals, 'latency'>) => grownBy(before[name], now[name]) / seconds;
@@ -83,8 +90,8 @@ export function sampleBetween(before: Totals, now: Totals): Sample {
 }
 
 /**
- * Returns, for each share, the time in µs that this share of the calls did not exceed. All are null if there was no
- * call.
+ * Returns the latency percentile in µs for each fraction in `shares` (such as 0.99), over the calls between two
+ * readings. All results are null if there were no calls.
  */
 export function percentilesBetween(before: Totals, now: Totals, shares: readonly number[]): (number | null)[] {
   const earlier = new Map(before.latency);

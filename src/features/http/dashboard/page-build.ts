@@ -1,6 +1,6 @@
 /**
- * Makes the files of the page from their sources. build.ts does it for the package; a server that runs from its sources
- * does it at the first request (page-files.ts).
+ * Builds the dashboard's files from source. build.ts calls this for the package; a server that runs from source calls
+ * it on the first request (page-files.ts).
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -1,7 +1,4 @@
-/**
- * The files of the page, ready to be sent: compressed, and with a tag by which a browser asks whether its copy is still
- * the right one.
- */
+/** The dashboard's files, prepared for serving: gzip-compressed, and with an ETag for cache revalidation. */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';

@@ -1,6 +1,6 @@
 /**
- * Where the files of the page come from. In the package's library this module is replaced by their text
- * (build-library.ts).
+ * Locates or builds the dashboard's files. In the library bundle, build-library.ts replaces this module with one that
+ * contains the files inline.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -19,7 +19,7 @@ function builtFiles(names: readonly string[]): PageFile[] | null {
 }
 
 async function buildFromSources(): Promise<PageFile[]> {
-  // The name is computed, so that a bundle of the server does not contain the bundler.
+  // The module URL is computed at run time, so that bundling the server does not pull in the bundler (rolldown).
   const { href } = new URL('page-build.ts', import.meta.url);
   const { buildPage } = (await import(href)) as typeof import('./page-build.ts');
   return buildPage();

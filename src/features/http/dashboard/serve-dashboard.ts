@@ -1,14 +1,14 @@
 /**
- * Answers requests for the files of the dashboard. They contain no data, so they need no login: the page asks for it
- * and sends it with its commands.
+ * Serves the dashboard's static files. They contain no data and need no authentication: the page asks for credentials
+ * and sends them with its commands.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isError } from '../../../env/thrown.ts';
 import { loadPageFiles, type ServedFiles } from './page-files.ts';
 
 /**
- * Only files of this server run, and the page talks to this server only. Trusted types make the browser refuse any text
- * that a script wants to have parsed as HTML.
+ * The Content Security Policy. The page may load resources from, and connect to, this server only. Trusted Types make
+ * the browser reject any string that a script tries to parse as HTML.
  */
 const SECURITY_POLICY = [
   "default-src 'none'",
@@ -29,8 +29,7 @@ const HEADERS = {
   'Referrer-Policy': 'no-referrer',
   'Cross-Origin-Opener-Policy': 'same-origin',
   'Cross-Origin-Resource-Policy': 'same-origin',
-  // A browser keeps the files, and asks each time whether they have changed. So after an update of the server the page
-  // matches it.
+  // The browser may cache the files but must revalidate them each time, so the page always matches an upgraded server.
   'Cache-Control': 'no-cache',
   Vary: 'Accept-Encoding',
 };

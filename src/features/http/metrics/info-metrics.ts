@@ -1,6 +1,7 @@
 /**
- * Fields of INFO as metrics with the names and types of redis_exporter, so that dashboards made for it work unchanged.
- * It reads them from INFO, too. Fields that it does not know are `skein_…`. To add a field of INFO, add it here.
+ * Exposes INFO fields as metrics with the names and types of redis_exporter, which also reads INFO, so that dashboards
+ * built for it work unchanged. Fields that redis_exporter does not support get the prefix `skein_`. To expose another
+ * INFO field, add it here.
  */
 import type { MetricText } from './metric-text.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
@@ -115,7 +116,7 @@ const COUNTERS: readonly (readonly [string, string])[] = [
   ['acl_access_denied_db', 'acl_access_denied_db_total'],
 ];
 
-/** The gauges that redis_exporter does not have. */
+/** Gauges that redis_exporter does not provide. */
 const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
   ['mem_runtime', 'memory_runtime_bytes'],
   ['mem_logs_and_snapshots', 'memory_logs_and_snapshots_bytes'],
@@ -148,7 +149,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   }
   const add = (field: string, name: string, type: 'gauge' | 'counter', divisor = 1): void => {
     const text = fields.get(field);
-    // Some fields exist only sometimes.
+    // Skip fields that INFO omits in the server's current state.
     if (text !== undefined) metrics.single(name, type, `${field} of INFO.`, (WORDS[text] ?? Number(text)) / divisor);
   };
   for (const name of SAME_NAME) add(name, `redis_${name}`, 'gauge');

@@ -1,8 +1,9 @@
 /**
- * Serves `/metrics` for Prometheus: `redis_…` as redis_exporter has them, `skein_…` for what only Skein has.
+ * Serves `/metrics` for Prometheus. The `redis_…` metrics match those of redis_exporter; the `skein_…` metrics are
+ * specific to Skein.
  *
- * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to
- * show a histogram that somebody else has counted.
+ * prom-client is not used: it maintains its own counters, whereas these already exist in shared memory, and it cannot
+ * expose a histogram that was counted elsewhere.
  */
 
 import { SKEIN_VERSION } from '../../../config/version.ts';
@@ -17,7 +18,7 @@ import { addInfoMetrics } from './info-metrics.ts';
 import { MetricText } from './metric-text.ts';
 import { addRaftMetrics } from './raft-metrics.ts';
 
-/** Sends all metrics as one text. It does not check the user's rights. */
+/** Sends all metrics in one response. The caller must have checked the user's permissions. */
 export function answerMetrics(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(exchange.client.server));
 }
@@ -36,7 +37,10 @@ function metricsOf(server: ServerContext): string {
   return metrics.text;
 }
 
-/** Every reason that this server can have is always there, so that a series does not begin with its first failure. */
+/**
+ * Adds the readiness metrics. Every possible reason is always exposed, so that its time series exists before the first
+ * failure.
+ */
 function addHealthMetrics(metrics: MetricText, server: ServerContext): void {
   const failed = new Set(failedChecks(server).map(({ reason }) => reason));
   metrics.single('skein_ready', 'gauge', 'The server can do its job now.', +(failed.size === 0));

@@ -1,7 +1,7 @@
 /** The metrics of a replica's link and of a master's replicas, with the names and labels of redis_exporter. */
 import type { MetricText } from './metric-text.ts';
 
-/** Adds the metrics that come from `fields`, those of INFO. */
+/** Adds the replication metrics, which are derived from the INFO fields in `fields`. */
 export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<string, string>): void {
   const status = fields.get('master_link_status');
   if (status !== undefined) {
@@ -14,8 +14,8 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
     if (!/^slave\d+$/.test(name)) continue;
     const replica = Object.fromEntries(line.split(',').map((pair) => pair.split('=')));
     const key = `${replica.ip} ${replica.port} ${replica.state}`;
-    // The followers of a Raft group have no offset. Replicas may announce the same address, and then the slowest
-    // counts.
+    // Skip Raft followers, which have no offset. If several replicas announce the same address, keep the one with the
+    // lowest offset.
     if (replica.offset !== undefined && !(Number(replicas.get(key)?.['offset']) < Number(replica.offset)))
       replicas.set(key, replica);
   }

@@ -1,6 +1,6 @@
 /**
- * The commands that change the values at a path. A legacy path changes all matches too, but the reply is that of the
- * last one.
+ * The commands that modify the values at a path. A legacy path also modifies all matches, but replies only with the
+ * result for the last match.
  */
 import { requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -40,7 +40,7 @@ import {
 } from './document-access.ts';
 
 const NOT_AN_ARRAY = ' or not an array';
-/** From this version of Redis on, JSON.DEL deletes a key whose document it leaves empty. */
+/** The first major version of Redis in which JSON.DEL deletes the key when the document becomes empty. */
 const REDIS_WITHOUT_EMPTIED_KEYS = 8;
 const isArray = (value: JsonValue): boolean => value.isArray;
 
@@ -59,7 +59,8 @@ export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   }
   const change = new DocumentChange(ctx, entry);
   const values = outermost(distinctMatches(change.root, path));
-  // A record does what its writer did. Skein records DEL for a key that it deletes, and earlier versions kept the key.
+  // Replay must match the server that wrote the record. Skein journals DEL when it deletes the key, and its earlier
+  // versions kept the key.
   const deletesEmptied = !ctx.isRecord || ctx.redisVersion >= REDIS_WITHOUT_EMPTIED_KEYS;
   if (deletesEmptied && areAllOf(change.root, values)) {
     ctx.effectDelete(1);
@@ -76,12 +77,12 @@ function deleteKey(ctx: CommandContext, entry: number): void {
   ctx.signalModified(1, JSON_EVENT['json.del']);
 }
 
-/** Returns true if the values, which are distinct, are all members or elements of a document that has any. */
+/** Returns true if `values`, which must be distinct, are all the direct children of a non-empty root. */
 function areAllOf(root: JsonValue, values: readonly JsonValue[]): boolean {
   return values.length > 0 && values.every(({ depth }) => depth === 1) && values.length === root.length();
 }
 
-/** Leaves out the values that lie in others. */
+/** Removes every value that is nested inside another value of the list. */
 function outermost(values: JsonValue[]): JsonValue[] {
   if (values.every(({ depth }) => depth === values[0].depth)) return values;
   const addresses = new Set(values.map(({ address }) => address));
@@ -143,7 +144,8 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
     change.plan.replace(value, plainText(formatNumber(result)));
     return result;
   });
-  // A replay of the command would not know who wrote it, and the last digit of a power can depend on the platform.
+  // Journal the resulting value instead of the command if replay could differ: a later replay would not know that Redis
+  // wrote an overflowing command, and the last digit of a power can depend on the platform.
   const recordsValue =
     (hasOverflown && ctx.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
   if (recordsValue && !reservePayloadRecord(ctx, ctx.ks, 2 * results.length, change.documentBytes, reply)) return;
@@ -156,8 +158,9 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
 }
 
 /**
- * A client gets an error. A record does what its writer did: Redis wrapped around, and Skein and Valkey rounded. Only
- * Redis records powers.
+ * Handles a result that overflows 64 bits. A client command fails with an error. A replayed record reproduces its
+ * writer's behaviour: Redis wrapped around, while Skein and Valkey rounded to a double. Only Redis writes JSON.NUMPOWBY
+ * records.
  */
 function afterOverflow(ctx: CommandContext, integer: bigint, operation: typeof add): JsonNumber {
   if (!ctx.isRecord) throw new JsonError('ERR numeric overflow');
@@ -187,7 +190,7 @@ export function jsonStrappend(ctx: CommandContext, args: Args, reply: ReplyWrite
   replyIntegers(reply, path, lengths);
 }
 
-/** Returns the values from argument `first` on, with commas between them. */
+/** Validates the JSON values in the arguments from index `first` on, and returns them joined with commas. */
 function valueArguments(ctx: CommandContext, first: number): CheckedText {
   if (first === ctx.args.count - 1) return valueArgument(ctx, first);
   const out = new TextBuffer();
@@ -231,7 +234,7 @@ export function jsonArrinsert(ctx: CommandContext, args: Args, reply: ReplyWrite
 
 export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const hasFormat = formatArgument(args, 3) !== undefined && args.equalsIgnoreCase(2, 'format');
-  // Nobody reads the reply to a record.
+  // FORMAT is not validated for a replayed record, whose reply is discarded.
   if (hasFormat && !ctx.isRecord) checkFormat(args, 3, 'strings');
   const pathArg = hasFormat ? 4 : 2;
   checkMaxArguments(args, pathArg + 2);
@@ -244,7 +247,7 @@ export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter):
     if (length === 0) return null;
     const element = array.element(index < 0 ? Math.max(length + index, 0) : Math.min(index, length - 1))!;
     change.plan.remove(element);
-    // The command still runs if the client cannot get its reply, but then it needs no more copies.
+    // Once the reply exceeds the client's limit, the command still removes the elements but stops copying them.
     if (!path.isLegacy && poppedBytes > Math.max(ctx.budget.maxReplyBytes, 0)) return null;
     const text = element.copy();
     requireRoomToGrow(poppedBytes, text.end);
@@ -256,7 +259,10 @@ export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter):
   replyResults(reply, path, popped, ({ buf, start, end }) => reply.bulk(buf, start, end));
 }
 
-/** Earlier versions do not know the option, and Redis takes some formats only in RESP3. */
+/**
+ * Journals JSON.ARRPOP without its FORMAT option. Earlier versions do not support the option, and Redis accepts some
+ * formats only in RESP3.
+ */
 function recordWithoutFormat(ctx: CommandContext): void {
   const { buf, starts, ends, count } = ctx.args;
   const effect = ctx.effect(1, count - 2);

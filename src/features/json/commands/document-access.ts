@@ -1,6 +1,6 @@
 /**
- * What all JSON commands do: read paths and values from their arguments, open a document, carry out a plan, and reply
- * for each match.
+ * Helpers shared by the JSON commands: parsing path and value arguments, opening a document, applying a change plan,
+ * and replying per match.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -27,22 +27,31 @@ export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
 ]);
 
 export const NO_KEY_ERROR = "ERR could not perform this operation on a key that doesn't exist";
-/** The memory for an entry and for the growth of the keyspace's table. */
+/** Extra memory to reserve for a new key's entry and for growth of the keyspace's hash table. */
 const SLACK_BYTES = 1 << 20;
 const LARGEST_TABLE_BYTES = 128 * 1024;
 
-/** Returns the path in argument `arg`. Without that argument it is the legacy root. */
+/**
+ * Parses argument `arg` as a path and charges it to the command's budget. Returns the legacy root path if the argument
+ * is missing.
+ */
 export function pathArgument({ args, budget }: CommandContext, arg: number): Path {
   return arg < args.count ? heldPath(budget, args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
 }
 
-/** Returns argument `arg` as compact text, which may be its own bytes. Throws JsonError if it is not valid JSON. */
+/**
+ * Validates argument `arg` and returns it as compact text, which may alias the argument buffer. Throws JsonError if it
+ * is not valid JSON.
+ */
 export function valueArgument(ctx: CommandContext, arg: number): CheckedText {
   const { args } = ctx;
   return checkText(args.buf, args.starts[arg], args.ends[arg], ctx.ks.hasher);
 }
 
-/** Returns an index, rounded beyond ±2^53. Without that argument it returns `absent`. */
+/**
+ * Parses argument `arg` as a 64-bit array index, or returns `absent` if it is missing. Loses precision beyond ±2^53.
+ * Throws JsonError if it is not an integer.
+ */
 export function indexArgument(args: Args, arg: number, absent = 0): number {
   if (arg >= args.count) return absent;
   const index = parseInt64(args.buf, args.starts[arg], args.ends[arg]);
@@ -56,7 +65,10 @@ export function checkMaxArguments(args: Args, max: number): void {
     throw new JsonError(`ERR wrong number of arguments for '${args.text(0).toLowerCase()}' command`);
 }
 
-/** The values of the option FORMAT. The first two ask for the usual replies of JSON.GET and JSON.ARRPOP. */
+/**
+ * The values of the FORMAT option. `string` and `strings` select the default reply format of JSON.GET and JSON.ARRPOP
+ * respectively.
+ */
 const FORMATS = ['string', 'strings', 'expand1', 'expand'] as const;
 
 /** Returns the format that argument `arg` names, or undefined. */
@@ -64,7 +76,7 @@ export function formatArgument(args: Args, arg: number): (typeof FORMATS)[number
   return arg < args.count ? FORMATS.find((name) => args.equalsIgnoreCase(arg, name)) : undefined;
 }
 
-/** Throws JsonError unless argument `arg` names the format that the command's reply has anyway. */
+/** Throws JsonError unless argument `arg` names `usual`, the command's default format and the only one supported. */
 export function checkFormat(args: Args, arg: number, usual: 'string' | 'strings'): void {
   const format = formatArgument(args, arg);
   if (format === usual) return;
@@ -73,17 +85,17 @@ export function checkFormat(args: Args, arg: number, usual: 'string' | 'strings'
   );
 }
 
-/** Returns the error for a path without a match. `alternative` is appended to its text as it is. */
+/** Returns the error for a path that matches nothing. `alternative` is appended to the message verbatim. */
 export function missingPath({ shown }: Path, alternative = ''): JsonError {
   return new JsonError(`ERR Path '${shown}' does not exist${alternative}`);
 }
 
-/** Returns the WRONGTYPE error that names the expected kind and that of the value. */
+/** Returns the WRONGTYPE error that names the expected JSON type and the value's actual type. */
 export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
   return new JsonError(`WRONGTYPE wrong type of path value - expected ${expected} but found ${kind}`);
 }
 
-/** Returns `entry` if it is 0 or has a document. Throws WRONGTYPE otherwise. */
+/** Returns `entry` if it is 0 or contains a JSON document. Throws WRONGTYPE otherwise. */
 export function documentEntry(ctx: CommandContext, entry: number): number {
   if (entry !== 0 && ctx.ks.typeOf(entry) !== TYPE_JSON) throw new JsonError(ERR.WRONGTYPE);
   return entry;
@@ -100,20 +112,20 @@ export function reserveMemory(ks: Keyspace, { bytes, largestBytes }: MemoryNeed)
   if (!ks.reserve(bytes + SLACK_BYTES, Math.max(largestBytes, LARGEST_TABLE_BYTES))) throw new JsonError(ERR.OOM);
 }
 
-/** Returns the matches of a path, each only once, although `$[0,0]` names one twice. */
+/** Returns the matches of a path without duplicates. A path such as `$[0,0]` selects the same value twice. */
 export function distinctMatches(root: JsonValue, { segments }: Pick<Path, 'segments'>): JsonValue[] {
   const matches = allMatches(root, segments);
   return matches.length < 2 ? matches : [...new Map(matches.map((value) => [value.address, value])).values()];
 }
 
-/** The change of the document in key argument 1. */
+/** An update of the document whose key is argument 1. Handlers add changes to `plan` and then call `commit`. */
 export class DocumentChange {
   readonly root: JsonValue;
   readonly plan: ChangePlan;
   private readonly ctx: CommandContext;
   private readonly entry: number;
 
-  /** Throws JsonError if the key has no document. */
+  /** Throws JsonError if the key does not exist or contains another type. */
   constructor(ctx: CommandContext, entry: number = documentEntry(ctx, ctx.findWrite(1))) {
     if (entry === 0) throw new JsonError(NO_KEY_ERROR);
     const { ks } = ctx;
@@ -129,8 +141,9 @@ export class DocumentChange {
   }
 
   /**
-   * Calls `change` for each match that is suitable, and returns its results, with null for the other matches. A legacy
-   * path must have a suitable match; `alternative` ends the error otherwise.
+   * Calls `change` for each match that satisfies `isSuitable` and returns the results. For a JSONPath, unsuitable
+   * matches yield null. For a legacy path they are omitted, and if none is suitable this throws the "does not exist"
+   * error with `alternative` appended.
    */
   each<Result>(
     path: Path,
@@ -146,7 +159,8 @@ export class DocumentChange {
   }
 
   /**
-   * Reserves memory and makes the planned changes, if there are any. All values of the document are invalid afterwards.
+   * Reserves memory, applies the planned changes and signals `event`. Does nothing if the plan is empty. Invalidates
+   * every JsonValue of the document.
    */
   commit(event: KeyEvent): void {
     const { ctx, plan } = this;
@@ -158,7 +172,7 @@ export class DocumentChange {
   }
 }
 
-/** Replies with all results, or for a legacy path with the last one. */
+/** Replies with an array of all results or, for a legacy path, with only the last result. */
 export function replyResults<Result>(
   reply: ReplyWriter,
   path: Path,

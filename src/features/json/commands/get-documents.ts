@@ -1,4 +1,4 @@
-/** JSON.GET and JSON.MGET, which reply with text. */
+/** JSON.GET and JSON.MGET, which reply with serialized JSON. */
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -32,12 +32,12 @@ const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
 const NO_BYTES = Buffer.alloc(0);
 const LAYOUT_OPTIONS = ['indent', 'newline', 'space'] as const;
-/** The two paths of the whole document. */
+/** The character codes of the two root paths, `.` and `$`. */
 const DOT = 46;
 const DOLLAR = 36;
 
 interface Request {
-  /** The paths by their argument, which is their name in a reply for several. */
+  /** The parsed paths, keyed by their original argument. A reply for several paths uses these keys as member names. */
   readonly paths: Map<string, Path>;
   readonly layout: Layout | null;
 }
@@ -113,7 +113,10 @@ function selectedText(root: JsonValue, paths: Map<string, Path>): Text {
   return out;
 }
 
-/** Writes an array of all matches, or with `isLegacy` the first one. Returns false if that does not exist. */
+/**
+ * Writes a JSON array of all matches or, with `isLegacy`, only the first match. Returns false if `isLegacy` is set and
+ * nothing matches.
+ */
 function writeMatches(root: JsonValue, { segments }: Path, isLegacy: boolean, out: TextBuffer): boolean {
   const write = (value: JsonValue): void => {
     const before = out.end;

@@ -22,7 +22,7 @@ import {
   wrongKind,
 } from './document-access.ts';
 
-/** Returns the values that a command reports on. A legacy path must have one. */
+/** Returns all matches or, for a legacy path, only the first. Throws JsonError if a legacy path matches nothing. */
 function reported(root: JsonValue, path: Path): JsonValue[] {
   if (!path.isLegacy) return allMatches(root, path.segments);
   const first = firstMatch(root, path.segments);
@@ -30,7 +30,10 @@ function reported(root: JsonValue, path: Path): JsonValue[] {
   return [first];
 }
 
-/** Replies for each match of this kind, and with null for the others. For a legacy path another kind is an error. */
+/**
+ * Calls `write` for each match of type `kind`, and replies null for the other matches. For a legacy path, a match of
+ * another type throws WRONGTYPE.
+ */
 function replyForKind(
   reply: ReplyWriter,
   root: JsonValue,
@@ -44,7 +47,7 @@ function replyForKind(
   replyResults(reply, path, suitable, write);
 }
 
-/** Runs a command of the form `key [path]` for one kind of values. */
+/** Runs a read command of the form `key [path]` that applies to values of type `kind`. */
 function inspect(
   ctx: CommandContext,
   reply: ReplyWriter,
@@ -55,7 +58,7 @@ function inspect(
   const path = pathArgument(ctx, 2);
   const root = readDocument(ctx);
   if (root === null && !path.isLegacy) throw new JsonError(NO_KEY_ERROR);
-  // Only the commands for objects accept a legacy path without a match.
+  // If a legacy path matches nothing, only JSON.OBJLEN and JSON.OBJKEYS reply null; the other commands fail.
   if (root === null || (kind === 'object' && path.isLegacy && firstMatch(root, path.segments) === null)) reply.null();
   else replyForKind(reply, root, path, kind, write);
 }
@@ -104,7 +107,10 @@ export function jsonArrindex(ctx: CommandContext, args: Args, reply: ReplyWriter
   replyForKind(reply, root, path, 'array', (array) => reply.integer(indexOf(array, wanted, start, stop)));
 }
 
-/** `stop` is exclusive, and 0 stands for the end. Indexes outside the array count as its nearest end. */
+/**
+ * Returns the index of the first element in [start, stop) that equals `wanted`, or -1. A `stop` of 0 means the end of
+ * the array. Negative indexes count from the end, and out-of-range indexes are clamped.
+ */
 function indexOf(array: JsonValue, wanted: JsonValue, start: number, stop: number): number {
   const length = array.length();
   const first = Math.max(start < 0 ? length + start : Math.min(start, length - 1), 0);
@@ -146,7 +152,10 @@ export function jsonDebugMemory(ctx: CommandContext, args: Args, reply: ReplyWri
   replyResults(reply, path, reported(root, path), (value) => reply.integer(memoryOf(value)));
 }
 
-/** A value inside a block takes its text, and the nodes that this refers to. */
+/**
+ * Returns the memory usage of a value. For a nested value, that is the length of its text plus the nodes that the text
+ * references.
+ */
 function memoryOf(value: JsonValue): number {
   const { docs, block, budget } = value.place;
   let bytes = value.depth === 0 ? docs.memoryBytes(block, ENCODING.document) : value.end - value.start;

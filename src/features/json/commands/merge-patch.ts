@@ -1,4 +1,4 @@
-/** JSON.MERGE, as RFC 7396 says. It changes only the members that the patch names. */
+/** JSON.MERGE, which implements JSON Merge Patch (RFC 7396). It modifies only the members that the patch names. */
 import { hash } from 'node:crypto';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -40,7 +40,7 @@ export function jsonMerge(ctx: CommandContext, _args: Args, reply: ReplyWriter):
   const { root, plan } = change;
   const patch = JsonValue.ofText(root.place.docs, text, root.place.budget);
   const matches = distinctMatches(root, path);
-  // With `..` two matches can reach the same object, which must not get a name twice.
+  // With recursive descent (`..`), two matches can reach the same object. Track added members to avoid duplicate names.
   const added = path.segments.some(({ isDeep }) => isDeep) ? new Set<string>() : null;
   for (const target of matches) planMerge(plan, target, patch, added);
   if (matches.length === 0 && !patch.isNull) {
@@ -66,12 +66,12 @@ function isFirstAddition(added: Set<string>, target: JsonValue, member: JsonValu
   return added.add(`${target.address} ${hash('sha256', bytesOf(member.name), 'binary')}`).size > size;
 }
 
-/** Returns the result of merging a patch into nothing. */
+/** Returns the result of applying a patch to a missing target: the patch without its null members. */
 function withoutNulls(patch: JsonValue): CheckedText {
-  // A long patch can have a short result, which is kept for each match.
+  // Start with a small buffer: a long patch can have a short result, and one result is retained per match.
   const out = new TextBuffer(Math.min(patch.end - patch.start, FIRST_RESULT_BYTES));
   writeWithoutNulls(patch, out);
-  // The check finds the depth.
+  // Validation is run only to compute the nesting depth.
   return checkText(out.buf, 0, out.end, patch.place.docs.hasher);
 }
 

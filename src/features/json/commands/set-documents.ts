@@ -1,4 +1,4 @@
-/** JSON.SET, and what JSON.MSET and JSON.MERGE share with it. */
+/** JSON.SET, and the helpers that JSON.MSET and JSON.MERGE share with it. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { reserveRecord } from '../../../engine/api/long-records.ts';
@@ -42,21 +42,21 @@ type Condition = 'nx' | 'xx' | null;
 
 interface SetOptions {
   readonly condition: Condition;
-  /** The type that FPHA names. */
+  /** The floating-point type selected by the FPHA option, or null without that option. */
   readonly floats: FloatType | null;
 }
 
 const NO_OPTIONS: SetOptions = { condition: null, floats: null };
 
 /**
- * The long value of a JSON.SET. It is checked in steps before the command runs, and a whole document is also built
- * then.
+ * A large value argument of JSON.SET. It is validated incrementally before the command runs. If the path is the root,
+ * the document is also built at that time.
  */
 export class LongValue implements ValueSource {
   readonly type = TYPE_JSON;
   private readonly isDocument: boolean;
   private readonly args: Args;
-  /** It is null until `build` has checked the argument. */
+  /** The validated text or the validation error. Null until `build` has validated the argument. */
   private checked: CheckedText | JsonError | null = null;
 
   constructor(args: Args) {
@@ -64,7 +64,7 @@ export class LongValue implements ValueSource {
     this.args = args;
   }
 
-  /** Call it after `build` has ended. Throws the error of the check. */
+  /** Returns the validated text, or throws the validation error. Call only after `build` has finished. */
   text(): CheckedText {
     if (this.checked instanceof JsonError) throw this.checked;
     return this.checked!;
@@ -93,7 +93,7 @@ export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const path = pathArgument(ctx, 2);
   const text = ctx.build === null ? valueToSet(ctx, floats) : (ctx.build.source as LongValue).text();
   const entry = documentEntry(ctx, ctx.findWrite(1));
-  // The rounded numbers can be many times as long as the argument.
+  // Reserve journal space explicitly: the text with rounded numbers can be many times as long as the argument.
   if (floats !== null && !reserveRecord(ctx, ctx.ks, 1, text.end - text.start, reply)) return;
   if (path.segments.length === 0) {
     if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
@@ -142,7 +142,10 @@ function valueToSet(ctx: CommandContext, floats: FloatType | null): CheckedText 
   return runToEnd(paidSteps(withFloatArrays(text, floats, checkDocumentBytes), (work) => ctx.budget.spend(work)));
 }
 
-/** Records the rounded numbers in place of FPHA, which earlier versions and Redis Stack do not know. */
+/**
+ * Journals JSON.SET with the already rounded numbers and without FPHA, which earlier versions and Redis Stack do not
+ * support.
+ */
 function recordText(ctx: CommandContext, text: Text, condition: Condition): void {
   const { buf, starts, ends } = ctx.args;
   const effect = ctx.effect(1, condition === null ? 4 : 5);
@@ -152,14 +155,20 @@ function recordText(ctx: CommandContext, text: Text, condition: Condition): void
   if (condition !== null) effect.argText(condition.toUpperCase());
 }
 
-/** Plans to replace the matches of a path that is not the root, or without a match to add a member. */
+/**
+ * Plans JSON.SET for a non-root path: replaces every match or, if nothing matches, adds a new member, subject to NX or
+ * XX.
+ */
 export function planSet(plan: ChangePlan, root: JsonValue, path: Path, text: CheckedText, condition: Condition): void {
   const matches = distinctMatches(root, path);
   if (condition !== 'nx') for (const value of matches) plan.replace(value, text);
   if (condition !== 'xx' && matches.length === 0) planNewMember(plan, root, path, text);
 }
 
-/** Plans to add the member that a path without a match names, if its object exists. */
+/**
+ * Plans adding the member named by the last segment of a path that matches nothing. Does nothing if the parent is
+ * missing or not an object. Throws JsonError unless the path is singular and ends in a name.
+ */
 export function planNewMember(plan: ChangePlan, root: JsonValue, { segments }: Path, text: CheckedText): void {
   if (!segments.every(isSingular)) throw new JsonError('ERR wrong static path');
   const [last] = segments.at(-1)!.selectors;
@@ -168,7 +177,7 @@ export function planNewMember(plan: ChangePlan, root: JsonValue, { segments }: P
   if (parent?.isObject) plan.append(parent, memberText(last.name, text));
 }
 
-/** Returns a copy of both as `name:value`, with the depth of the value. `name` must have its quotes. */
+/** Returns a new text `name:value`, with the nesting depth of `value`. `name` must include its quotes. */
 export function memberText(name: Text, value: CheckedText): CheckedText {
   const out = new TextBuffer(name.end - name.start + 1 + value.end - value.start);
   out.add(name);
@@ -186,25 +195,31 @@ export function reserveDocument(ctx: CommandContext, arg: number, text: Text): v
   reserveMemory(ctx.ks, need);
 }
 
-/** Returns the root of a new document, for which memory is reserved. */
+/** Stores compact text as a new document and returns its root block. The caller must have reserved the memory. */
 export function createDocument(ks: Keyspace, text: Text): number {
   const docs = documentsOf(ks);
   if (text.end - text.start <= docs.pieceBytes) return docs.storeText(0, text, 0);
   return runToEnd(new Packer(docs, text, false).document());
 }
 
-/** Makes a text the document of key argument `arg`, whose entry may be 0. */
+/**
+ * Stores `text` as the document of key argument `arg`. `entry` is the key's entry, or 0 to create the key. The caller
+ * must have reserved the memory.
+ */
 export function setDocument(ctx: CommandContext, arg: number, entry: number, text: Text): void {
   const { ks } = ctx;
   const docs = documentsOf(ks);
   const old = entry === 0 ? 0 : ks.structure(entry);
   if (old === 0 || docs.word(old, TEXT.references) !== 0 || text.end - text.start > docs.pieceBytes)
     return linkDocument(ctx, arg, entry, createDocument(ks, text));
-  // Indexes learn of the change from this call, so it is also made if the block stays the same.
+  // `setStructure` notifies search indexes of the change, so it is called even if the root block is reused.
   ks.setStructure(ctx.db, entry, docs.storeText(old, text, 0), ENCODING.document);
 }
 
-/** Gives key argument `arg` the document with this root, and frees its old one. The key keeps its expiry time. */
+/**
+ * Points key argument `arg` at the document `root` and frees the previous document. The key keeps its TTL. Creates the
+ * key if `entry` is 0.
+ */
 export function linkDocument(ctx: CommandContext, arg: number, entry: number, root: number): void {
   const { ks, db, args } = ctx;
   const [start, end] = [args.starts[arg], args.ends[arg]];

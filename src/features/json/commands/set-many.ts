@@ -1,6 +1,6 @@
 /**
- * JSON.MSET makes all its changes or none. The changes of one key depend on each other, so several are made in a copy
- * of its document, which then takes the place of the original.
+ * JSON.MSET, which applies all its changes or none. Later changes to a key depend on earlier ones, so several changes
+ * to one key are applied to a copy of its document, which then replaces the original.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -24,15 +24,15 @@ import {
 } from './document-access.ts';
 import { createDocument, linkDocument, NOT_AT_ROOT, planSet, reserveDocument } from './set-documents.ts';
 
-/** Each change has objects in the JavaScript heap until the command ends. */
+/** The number of changes is limited because each one retains JavaScript heap objects until the command finishes. */
 const MAX_CHANGES = 100_000;
 const HEAP_BYTES_PER_CHANGE = 2048;
-/** The memory of a new entry besides its key. */
+/** The memory needed for a new entry, excluding the key's bytes. */
 const ENTRY_BYTES = 128;
 
-/** What happens to one key: it gets the new document `root`, or `plan` is applied. */
+/** The pending change to one key: either its document is replaced by `root`, or `plan` is applied to it. */
 interface KeyChange {
-  /** The indexes of the key in the arguments. */
+  /** The argument indexes at which this key occurs. */
   readonly args: number[];
   entry: number;
   root: number;
@@ -50,7 +50,7 @@ export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     reserveAll(ctx, changes);
   } catch (error) {
     for (const change of changes) dropRoot(ctx, change);
-    // The arena has changed, so only a CommandError keeps the process alive.
+    // The arena has already been modified, so any error other than a CommandError would terminate the process.
     throw isAllocationFailure(error) ? new JsonError(ERR.NO_BUFFER) : error;
   }
   for (const change of changes) {
@@ -66,7 +66,7 @@ export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     ctx.space(change.args[0]);
     change.plan?.cleanUp();
   }
-  // In one shard the journal gets the command itself.
+  // Across several shards, write one record per shard. With a single shard, the command is journaled unchanged.
   if (ctx.heldCount > 1 && ctx.dirty > 0) for (let i = 0; i < ctx.heldCount; i++) recordShard(ctx, args, ctx.held[i]);
   reply.ok();
 }
@@ -109,8 +109,8 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
     withinStack(() => planSet(plan, open(root), path, text, null));
-    // JSON.SET answers this with null, but here the reply is one for all keys. A record must not fail for what its
-    // writer has accepted.
+    // JSON.SET replies null when it can set nothing, but JSON.MSET has one reply for all keys and must fail instead. A
+    // replayed record must not fail on input that its writer accepted.
     if (plan.isEmpty && !ctx.isRecord) throw missingPath(path);
     if (change.root === 0) change.plan = plan;
     else {
@@ -123,8 +123,9 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
 }
 
 /**
- * Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a
- * CommandError would end the process.
+ * Runs `plan` and converts a RangeError (such as a stack overflow) into a JsonError. Planning itself modifies nothing,
+ * but the documents of earlier keys are already allocated, so any error other than a CommandError would terminate the
+ * process.
  */
 function withinStack(plan: () => void): void {
   try {
@@ -150,7 +151,7 @@ function reserveAll(ctx: CommandContext, changes: readonly KeyChange[]): void {
   for (let i = 0; i < ctx.heldCount; i++) reserveMemory(ctx.spaceOf(ctx.held[i]), needs[ctx.held[i]]);
 }
 
-/** Records a JSON.MSET of the shard's own keys (rule "closed records"). */
+/** Journals a JSON.MSET that contains only the keys of this shard (rule "closed records"). */
 function recordShard(ctx: CommandContext, args: Args, shard: number): void {
   const own: number[] = [];
   for (let arg = 1; arg < args.count; arg += 3) if (ctx.shardOfArg[arg] === shard) own.push(arg, arg + 1, arg + 2);

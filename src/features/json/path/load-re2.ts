@@ -1,7 +1,7 @@
-/** Loads RE2 when it is first needed. The library for programs replaces this module (build-library.ts). */
+/** Loads re2js lazily. The build of the embeddable library replaces this module (build-library.ts). */
 import { createRequire } from 'node:module';
 
-/** It does not use `import()`, because a command cannot wait. */
+/** Loads the module synchronously, because a command handler cannot await `import()`. */
 export function loadRe2(): typeof import('re2js') {
   return createRequire(import.meta.url)('re2js');
 }

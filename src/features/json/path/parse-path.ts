@@ -1,4 +1,7 @@
-/** Parses both syntaxes of paths. A legacy path is a JSONPath without its `$`, and perhaps without its first dot. */
+/**
+ * Parses JSONPath and legacy paths. A legacy path is a JSONPath without the leading `$`, and optionally without the
+ * first dot.
+ */
 import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../json-error.ts';
@@ -8,7 +11,7 @@ import type { Comparison, Operand, Path, Query, Segment, Selector, Test } from '
 export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.', heapBytes: 0, work: 0 };
 const ROOT: Path = { isLegacy: false, segments: [], shown: '$', heapBytes: 0, work: 0 };
 
-/** These bound the heap that a path takes, and the stack of its evaluation. */
+/** These limits bound the heap usage of a parsed path and the stack depth of its evaluation. */
 const MAX_PATH_BYTES = 64 * 1024;
 const MAX_SEGMENTS = 256;
 const MAX_NESTING = 32;
@@ -16,7 +19,7 @@ const CACHED_PATHS = 256;
 const MAX_CACHED_BYTES = 256;
 const HEAP_BYTES_PER_NODE = 320;
 const WORK_PER_NODE = 400;
-/** A text in quotes is decoded and encoded again. */
+/** The extra work for a quoted string, which is decoded and re-encoded. */
 const WORK_PER_STRING = 1500;
 
 const SPACE = /[ \t\n\r]*/y;
@@ -28,7 +31,10 @@ const HEX = /u[0-9a-fA-F]{4}/y;
 
 const cache = new Map<string, Path>();
 
-/** Returns a path that the running command keeps. Throws a CommandError. */
+/**
+ * Parses the path in buf[start, end) and charges its heap usage and parsing work to the running command's budget.
+ * Throws a CommandError.
+ */
 export function heldPath(budget: Budget, buf: Buffer, start: number, end: number): Path {
   const path = parsePath(buf, start, end);
   budget.hold(path.heapBytes);
@@ -36,7 +42,10 @@ export function heldPath(budget: Budget, buf: Buffer, start: number, end: number
   return path;
 }
 
-/** Returns the path in buf[start, end). Whoever keeps it must count its `heapBytes`. Throws JsonError. */
+/**
+ * Parses the path in buf[start, end), using a cache. A caller that retains the path must account for its `heapBytes`.
+ * Throws JsonError.
+ */
 export function parsePath(buf: Buffer, start: number, end: number): Path {
   if (end - start === 1 && buf[start] === 36) return ROOT;
   if (end - start === 1 && buf[start] === 46) return LEGACY_ROOT;
@@ -56,7 +65,7 @@ export function parsePath(buf: Buffer, start: number, end: number): Path {
   return path;
 }
 
-/** The text has one character for each byte. */
+/** A recursive descent parser for JSONPath. The input is a latin1 string, with one character per UTF-8 byte. */
 class PathParser {
   /** The number of selectors and operands so far. */
   nodes = 0;
@@ -83,7 +92,9 @@ class PathParser {
     return found;
   }
 
-  /** Moves behind `word` if that comes next, perhaps after white space. */
+  /**
+   * Consumes optional whitespace and the token `word`. If `word` does not follow, consumes nothing and returns false.
+   */
   private take(word: string): boolean {
     const before = this.at;
     this.match(SPACE);
@@ -141,7 +152,7 @@ class PathParser {
     return Math.max(Math.min(Number(digits), Number.MAX_SAFE_INTEGER), Number.MIN_SAFE_INTEGER);
   }
 
-  /** Returns the compact text of a string in single or double quotes, or null if none comes next. */
+  /** Parses a single- or double-quoted string and returns it as compact text. Returns null if no quote follows. */
   private string(): Text | null {
     const quote = ['"', "'"].find((one) => this.take(one));
     if (quote === undefined) return null;
@@ -158,7 +169,10 @@ class PathParser {
     return textOf(encodeString(decoded));
   }
 
-  /** A backslash that begins no escape stays, so that a pattern can have `\d`. */
+  /**
+   * Decodes the escape sequence after a backslash. An unknown escape keeps its backslash, so that a regular expression
+   * can contain `\d`.
+   */
   private escaped(): string {
     const hex = this.match(HEX);
     if (hex !== null) return String.fromCharCode(Number.parseInt(hex.slice(1), 16));

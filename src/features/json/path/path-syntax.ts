@@ -1,20 +1,20 @@
-/** The parts of a parsed path. */
+/** The syntax tree of a parsed path. */
 import type { Text } from '../text/compact-text.ts';
 
 export interface Path {
-  /** True for the syntax without `$`, whose commands reply with one value or an error. */
+  /** True for the legacy syntax (no leading `$`), for which commands reply with a single value or an error. */
   readonly isLegacy: boolean;
   readonly segments: readonly Segment[];
-  /** The path in the syntax with `$`, as errors show it. */
+  /** The path in JSONPath syntax (with `$`), as shown in error messages. */
   readonly shown: string;
-  /** What it takes of the heap, which can be a hundred times its text. */
+  /** The estimated heap usage of the parsed path, which can be a hundred times the length of its source. */
   readonly heapBytes: number;
-  /** The work of parsing it, in the units of a budget. */
+  /** The cost of parsing the path, in budget work units. */
   readonly work: number;
 }
 
 export interface Segment {
-  /** True after `..`: the selectors apply to the value and to everything in it. */
+  /** True for a descendant segment (`..`): the selectors apply to the value and to all its descendants. */
   readonly isDeep: boolean;
   readonly selectors: readonly Selector[];
 }
@@ -35,7 +35,7 @@ export type Test =
   | { readonly kind: 'exists'; readonly query: Query }
   | { readonly kind: 'compare'; readonly comparison: Comparison; readonly left: Operand; readonly right: Operand };
 
-/** A path inside a filter. It begins at `@` or at `$`. */
+/** A path inside a filter expression, relative to the current value (`@`) or to the root (`$`). */
 export interface Query {
   readonly kind: 'current' | 'root';
   readonly segments: readonly Segment[];

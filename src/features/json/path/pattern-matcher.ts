@@ -1,10 +1,10 @@
 /**
- * Runs a program that re2js has compiled, as a Thompson NFA, and charges a budget for each instruction that it visits.
+ * Runs a program compiled by re2js as a Thompson NFA, and charges a budget for each instruction visited.
  *
- * The matchers of re2js cannot be interrupted, so their worst case would have to be paid in advance: every instruction
- * at every character. An ordinary pattern such as `\w{1,64}@\w{1,255}` needs a hundredth of that.
+ * The matchers of re2js cannot be interrupted, so their worst case (every instruction at every character) would have to
+ * be charged in advance. An ordinary pattern such as `\w{1,64}@\w{1,255}` needs a hundredth of that.
  *
- * re2js does not document its instructions, so package.json pins its version.
+ * re2js does not document its instruction set, so package.json pins its version.
  */
 import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -26,7 +26,7 @@ interface Instruction {
   matchRune(codePoint: number): boolean;
 }
 
-/** One compiled pattern. It stays usable after a budget has ended a search. */
+/** A matcher for one compiled pattern. It remains usable after a search was aborted by a BudgetError. */
 export class PatternMatcher {
   private readonly instructions: readonly Instruction[];
   private readonly start: number;
@@ -58,7 +58,10 @@ export class PatternMatcher {
     return false;
   }
 
-  /** Empties `threads`, and adds to `next` the threads that accept the character at `at`. Returns true on a match. */
+  /**
+   * Advances the NFA by one character: drains `threads`, and adds to `next` the successors of the threads that accept
+   * the character at `at`. Returns true on a match.
+   */
   private step(subject: Buffer, at: number, threads: number[], next: number[], budget: Budget): boolean {
     const { instructions, visited } = this;
     const generation = ++this.generation;

@@ -1,6 +1,6 @@
 /**
- * The regular expressions of `=~`. They run in RE2's linear time; a RegExp of JavaScript could take years for a
- * client's pattern.
+ * Regular expressions for the `=~` operator. They run in linear time, as in RE2. A backtracking JavaScript RegExp could
+ * take exponential time on a client-supplied pattern.
  */
 import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -11,7 +11,7 @@ import { PatternMatcher } from './pattern-matcher.ts';
 const MAX_PATTERN_BYTES = 1024;
 /** Counted repetitions multiply the size of a program, and the time to compile it. */
 const MAX_EXPANDED_BYTES = 200_000;
-/** RE2 refuses repetitions, also nested ones, that make more copies. */
+/** RE2 rejects counted repetitions, including nested ones, that expand to more copies than this. */
 const MAX_COPIES = 1000;
 const CACHED_PATTERNS = 16;
 const WORK_PER_COMPILED_STEP = 1024;
@@ -30,11 +30,12 @@ export function matchesPattern(subject: Buffer, pattern: Buffer, budget: Budget)
   return matcher.test(subject, budget);
 }
 
-/** Returns an upper bound of the pattern's length after its counted repetitions are written out. */
+/** Returns an upper bound on the pattern's length after expanding its counted repetitions. */
 function expandedLength(source: string): number {
   let { length } = source;
   let groupCopies = 1;
-  // A repetition copies one character or class, unless it follows a group, or an empty quotation behind a group.
+  // A repetition copies a single character or class, unless it follows `)` or `\E`. An empty `\Q\E` can stand between a
+  // group and its repetition.
   for (const [, group, min, max] of source.matchAll(/(\)|\\E)?\{(\d+),?(\d*)\}/g)) {
     const copies = Math.min(Math.max(Number(min), Number(max), 1), MAX_COPIES);
     if (group === undefined) length += copies;

@@ -1,4 +1,7 @@
-/** Evaluates paths as RFC 9535 says. It needs no command, so an index can use it on a stored document, too. */
+/**
+ * Evaluates paths according to RFC 9535. Evaluation needs no command context, so search indexes can also apply it to
+ * stored documents.
+ */
 import { JsonError } from '../json-error.ts';
 import { areEqual } from '../store/compare-values.ts';
 import { JsonValue, type Visitor, WORK_PER_VALUE } from '../store/json-value.ts';
@@ -6,32 +9,31 @@ import { comparableNumber } from '../text/exact-numbers.ts';
 import type { Comparison, Operand, Query, Segment, Selector, Test } from './path-syntax.ts';
 import { matchesPattern } from './patterns.ts';
 
-/** Each match is an object in the JavaScript heap. */
+/** The number of matches is limited because each match is an object on the JavaScript heap. */
 const MAX_MATCHES = 2 ** 20;
-/** A command keeps this much for each match: a result, and entries in lists and sets. */
+/** The estimated heap that a command retains per match: a result, and entries in lists and sets. */
 const HEAP_BYTES_PER_MATCH = 128;
 /**
- * A filter can begin at `$` again, so the depth of the document does not bound the stack. What a master has run must
- * fit the stack of each replay.
+ * The recursion limit of path evaluation. A filter can restart at `$`, so the document's depth does not bound the
+ * stack. A command that succeeded on a master must also fit in the stack of every replay.
  */
 const MAX_NESTING = 160;
 
 /**
- * Visits the matches in their order, and returns true if the visitor has ended that. It draws from the budget of
- * `root`.
+ * Visits the matches in order. Returns true if the visitor stopped the iteration early. Charges the budget of `root`.
  */
 export function visitMatches(root: JsonValue, segments: readonly Segment[], visit: Visitor): boolean {
   return new Selection(root).follow(root, segments, 0, visit);
 }
 
-/** Returns all matches. Throws JsonError if they are too many. */
+/** Returns all matches. Throws JsonError if there are more than MAX_MATCHES. */
 export function allMatches(root: JsonValue, segments: readonly Segment[]): JsonValue[] {
   const matches: JsonValue[] = [];
   visitMatches(root, segments, (value) => collect(matches, value));
   return matches;
 }
 
-/** Returns the first match, or null. It does not look for further ones. */
+/** Returns the first match, or null. Evaluation stops at that match. */
 export function firstMatch(root: JsonValue, segments: readonly Segment[]): JsonValue | null {
   let first: JsonValue | null = null;
   visitMatches(root, segments, (value) => {
@@ -47,7 +49,9 @@ function collect(values: JsonValue[], value: JsonValue): void {
   if (values.push(value) > MAX_MATCHES) throw new JsonError(`ERR a path can match at most ${MAX_MATCHES} values`);
 }
 
-/** Methods that take a visitor return true if it has ended the loop. */
+/**
+ * Evaluates a path against one document. Methods that take a visitor return true if the visitor stopped the iteration.
+ */
 class Selection {
   private readonly root: JsonValue;
   private nesting = 0;
@@ -101,7 +105,7 @@ class Selection {
     return this.follow(kind === 'root' ? this.root : current, segments, 0, visit);
   }
 
-  /** Returns null unless the operand has exactly one value. */
+  /** Evaluates an operand of a comparison. Returns null unless it yields exactly one value. */
   private operand(current: JsonValue, operand: Operand): JsonValue | null {
     if (operand.kind === 'literal') return JsonValue.ofText(current.place.docs, operand.text, current.place.budget);
     const found: JsonValue[] = [];

@@ -1,17 +1,17 @@
 /**
- * The blocks of a document. A short one is a single text block. In a longer one, each long array, object or string is a
- * node, and the text has a reference in its place.
+ * The memory layout of a document. A short document is a single text block. In a longer document, each long array,
+ * object or string is stored as a separate node, and the enclosing text contains a reference in its place.
  *
- *   text block   | bytes | references | text of the document (only in the root) | text … |     words 0 to 2, then bytes
+ *   text block   | bytes | references | length of the document's text (root only) | text … |   words 0 to 2, then bytes
  *   reference    | 0x01 | the handle of a node, in 5 bytes that have their top bit set |
- *   node         | opener | pieces | directory | name table | its slots | next piece id |
- *   directory    per piece: | text block | elements up to its end | id |
- *   piece        a text block. Array: `1,2,`  Object: `"a":1,"b":2,`  String: a part of its inside, whose elements are the decoded bytes
+ *   node         | opening character | chunk count | directory | name table | table slots | next chunk id |
+ *   directory    per chunk: | text block | cumulative element count | id |
+ *   chunk        a text block. Array: `1,2,`  Object: `"a":1,"b":2,`  String: a fragment of the content, whose elements are the decoded bytes
  *
- * Invariant 1: compact text has no byte 0x01, and a reference has no byte of JSON's syntax. So a reference is skipped
- *              like a number.
- * Invariant 2: a node has at least one piece. A piece is empty only if it is the only one.
- * Invariant 3: a change never moves a node, so each text block can be rewritten without regard to the others.
+ * Invariant 1: compact text never contains the byte 0x01, and a reference contains no JSON syntax character. A scanner
+ * therefore skips a reference like a number.
+ * Invariant 2: a node has at least one chunk. A chunk can be empty only if it is the node's only chunk.
+ * Invariant 3: an update never moves a node, so each text block can be rewritten independently.
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
@@ -35,7 +35,10 @@ export function referenceAt(buf: Buffer, at: number): number {
   return node;
 }
 
-/** Writes the REFERENCE_BYTES of a reference at `at`. It does not announce the change to the arena. */
+/**
+ * Writes a reference to `node` (REFERENCE_BYTES long) at `at`. For a buffer in the arena, the caller must first call
+ * `willChange` or `willChangePart`.
+ */
 export function writeReference(buf: Buffer, at: number, node: number): void {
   buf[at] = REFERENCE;
   for (let i = 1; i < REFERENCE_BYTES; i++) buf[at + i] = 128 | (node >>> (7 * (REFERENCE_BYTES - 1 - i)));
@@ -77,7 +80,10 @@ export class Blocks {
     this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 
-  /** Returns a view of words [first, end) of a block, and announces that they will change. */
+  /**
+   * Returns a writable view of words [first, end) of a block, after notifying the arena of the write (for
+   * copy-on-write).
+   */
   changeWords(block: number, first: number, end: number): Int32Array {
     const at = (block & OFFSET_MASK) << 2;
     if (end > first) this.arena.willChangePart(block, first << 2, (end - first) << 2);
@@ -90,8 +96,8 @@ export class Blocks {
   }
 
   /**
-   * Stores a text that lies outside the arena in `block` if that has the right size, otherwise in a new one. Block 0
-   * means none. Returns the block.
+   * Copies a text, which must lie outside the arena, into `block` if its size fits. Otherwise frees `block` (0 means
+   * none) and allocates a new block. Returns the block used.
    */
   storeText(block: number, { buf, start, end }: Text, references: number): number {
     const { arena } = this;

@@ -1,9 +1,9 @@
 /**
- * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the
- * caller reserves what `addNeed` says; then `apply` rewrites each affected text block once
- * (rule "nothing fails under a latch").
+ * The changes that one command makes to one document, in three phases. First the edits are collected, which modifies
+ * nothing and may throw. Then the caller reserves the memory that `addNeed` reports. Finally `apply` rewrites each
+ * affected text block once (rule "nothing fails under a latch").
  *
- * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
+ * All edits refer to the original document. An edit inside a value that is itself replaced or removed has no effect.
  */
 
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
@@ -31,20 +31,20 @@ import { type MemoryNeed, maxPieces } from './memory-need.ts';
 import { Packer } from './packing.ts';
 import { TextWalk } from './text-walk.ts';
 
-/** The longest text of a document. It must fit into one string of an RDB file, and into one RESTORE. */
+/** The maximum length of a document's text, which must fit in one RDB string and in one RESTORE payload. */
 const MAX_DOCUMENT_BYTES = 500 * 1024 * 1024;
-/** Each edit is an object in the JavaScript heap. */
+/** The number of edits is limited because each edit is an object on the JavaScript heap. */
 const MAX_EDITS = 2 ** 20;
 const HEAP_BYTES_PER_EDIT = 384;
 const NO_TEXT: Text = { buf: Buffer.alloc(0), start: 0, end: 0 };
 
-/** Replaces buf[start, end) of a place by `text`. The kind says what happens to the commas around it. */
+/** Replaces buf[start, end) of a text block with `text`. `kind` determines how the adjacent commas are adjusted. */
 interface Edit {
   readonly kind: 'replace' | 'remove' | 'insert' | 'append';
   readonly start: number;
   readonly end: number;
   readonly text: Text;
-  /** True if it adds or removes elements of the place's node. */
+  /** True if the edit adds or removes direct elements of the node that owns the block. */
   readonly isOfNode: boolean;
 }
 
@@ -54,15 +54,15 @@ interface BlockEdits {
   addedBytes: number;
 }
 
-/** Throws JsonError if a document would be too long. */
+/** Throws JsonError if `bytes` exceeds the maximum length of a document. */
 export function checkDocumentBytes(bytes: number): void {
   if (bytes > MAX_DOCUMENT_BYTES) throw new JsonError(`ERR a document can have at most ${MAX_DOCUMENT_BYTES} bytes`);
 }
 
-/** All plans rewrite their blocks in this buffer, unless a block gets too long for it. */
+/** The scratch buffer in which all plans rewrite their blocks. A plan allocates its own buffer for a longer block. */
 const sharedText = new TextBuffer(64 * 1024);
 
-/** Writes the new text of a block into `rewritten`, and calls `onEdit` for each edit that has an effect. */
+/** Writes the edited text of a block into `rewritten`, and calls `onEdit` for each edit that takes effect. */
 function writeEdited({ place, edits }: BlockEdits, rewritten: TextBuffer, onEdit: (edit: Edit) => void): void {
   const { buf } = place;
   let copied = place.start;
@@ -88,14 +88,14 @@ export class ChangePlan {
   private readonly ks: Keyspace;
   private readonly docs: Documents;
   private root: number;
-  /** The edits by node, which is 0 for the root block, and then by piece. */
+  /** The edits, keyed by node (0 for the root block) and then by chunk index. */
   private readonly nodes = new Map<number, Map<number, BlockEdits>>();
   private count = 0;
   private addedBytes = 0;
-  /** While the plan is applied: the length of the document's text, and the nodes that are no longer part of it. */
+  /** The length of the document's text, and the nodes removed from the document. `apply` updates both. */
   private documentBytes: number;
   private readonly dropped: number[] = [];
-  /** The text of one block while it is rewritten. `addNeed` sizes it, because `apply` must not fail. */
+  /** The scratch buffer for the block being rewritten. `addNeed` sizes it in advance, because `apply` must not fail. */
   private rewritten = sharedText;
 
   constructor(ks: Keyspace, root: number) {
@@ -121,7 +121,7 @@ export class ChangePlan {
     this.add(place, { kind: 'remove', start: entryStart, end, text: NO_TEXT, isOfNode });
   }
 
-  /** Removes the elements [first, end) of an array, without a visit to each. */
+  /** Removes the elements [first, end) of an array with one edit per chunk rather than one per element. */
   removeRange(array: JsonValue, first: number, end: number): void {
     if (first >= end) return;
     const [from, to] = [array.element(first)!, array.element(end - 1)!];
@@ -133,13 +133,13 @@ export class ChangePlan {
     }
   }
 
-  /** Inserts elements, which have commas between them, before an element. */
+  /** Inserts `text`, a comma-separated list of elements, before the given array element. */
   insertBefore({ place, start, depth, isOfNode }: JsonValue, text: CheckedText): void {
     checkDepth(depth + text.depth);
     this.add(place, { kind: 'insert', start, end: start, text, isOfNode });
   }
 
-  /** Adds elements to an array, members with new names to an object, or characters without quotes to a string. */
+  /** Appends elements to an array, members to an object (their names must be new), or unquoted content to a string. */
   append(value: JsonValue, text: CheckedText): void {
     if (!value.isString) checkDepth(value.depth + 1 + text.depth);
     const isOfNode = value.node !== 0;
@@ -154,9 +154,9 @@ export class ChangePlan {
     const bytes = edit.kind === 'remove' ? 0 : edit.text.end - edit.text.start + 1;
     this.addedBytes += bytes;
     if (bytes > 0) checkDocumentBytes(this.documentBytes + this.addedBytes);
-    // What the edits replace is not known yet, so only their own bytes are certain.
+    // Check only the bytes that the edits add: how much of the old text they replace is not known yet.
     place.budget.checkValue(this.ks, this.addedBytes);
-    // Each edit of JSON.MERGE has a text of its own.
+    // Check that the process has memory for the edits' texts, because JSON.MERGE allocates a separate text per edit.
     requireRoomToGrow(this.addedBytes - bytes, bytes);
     place.budget.spend(bytes);
     place.budget.hold(HEAP_BYTES_PER_EDIT);
@@ -168,7 +168,7 @@ export class ChangePlan {
     block.addedBytes += bytes;
   }
 
-  /** Adds the memory that `apply` allocates to `need`, and returns that. */
+  /** Adds an upper bound on the memory that `apply` allocates to `need`, and returns `need`. */
   addNeed(need: MemoryNeed): MemoryNeed {
     const { docs } = this;
     for (const [node, pieces] of this.nodes) {
@@ -193,7 +193,7 @@ export class ChangePlan {
     return node !== 0 && this.docs.word(node, NODE.opener) === OPEN_OBJECT;
   }
 
-  /** Each edit that inserts into an object adds one name. */
+  /** Returns an upper bound on an object node's member count after the edits. Each insert edit adds one member. */
   private namesAtMost(node: number, pieces: Map<number, BlockEdits>): number {
     let names = this.docs.elements(node);
     for (const { edits } of pieces.values())
@@ -203,7 +203,7 @@ export class ChangePlan {
 
   // ---- applying
 
-  /** Makes the changes, and returns the root block, which may be another one. */
+  /** Applies the edits and returns the root block, which may differ from the original one. */
   apply(): number {
     const { docs } = this;
     for (const [node, pieces] of this.nodes) {
@@ -216,8 +216,8 @@ export class ChangePlan {
   }
 
   /**
-   * Frees what `apply` has left over. It reserves for itself, so it comes after everything for which the command has
-   * reserved.
+   * Shrinks sparse directories and name tables, and frees the nodes that `apply` removed. Shrinking makes its own
+   * reservations, which cancel the command's, so call this after the command's last allocation.
    */
   cleanUp(): void {
     for (const node of this.nodes.keys()) {
@@ -260,11 +260,15 @@ export class ChangePlan {
     if (result.length === 0 && last + 1 - first === docs.pieces(node))
       result.push({ block: docs.storeText(0, NO_TEXT, 0), elements: 0, id: docs.newPieceId(node) });
     docs.splicePieces(node, first, last + 1, result);
-    // An empty node has no last comma whose place its closing bracket could take.
+    // A node's closing bracket replaces its trailing comma. An empty node has no such comma, so the bracket adds one
+    // byte.
     this.documentBytes += Number(docs.elements(node) === 0) - Number(wasEmpty);
   }
 
-  /** Returns the pieces that take the place of one. */
+  /**
+   * Applies the edits to one chunk and returns the chunks that replace it: none if it became empty, several if it grew
+   * too long.
+   */
   private rewritePiece(edits: BlockEdits): Piece[] {
     const { docs, rewritten } = this;
     const { node, piece } = edits.place;
@@ -276,7 +280,8 @@ export class ChangePlan {
       return [{ block: docs.storeText(block, rewritten, references), elements, id }];
     docs.arena.release(block);
     if (this.isObject(node)) this.register(node, id, rewritten, -1);
-    // Appending leaves full pieces behind. Elsewhere both halves get room, or each further insertion would split again.
+    // Split the last chunk into full chunks, which suits appending. Split any other chunk in half, so that the next
+    // insertion does not split it again.
     const isLast = piece === docs.pieces(node) - 1;
     const isHalved = !isLast && rewritten.end < 2 * docs.pieceBytes;
     const targetBytes = isHalved ? Math.ceil(rewritten.end / 2) : docs.pieceBytes;
@@ -284,8 +289,8 @@ export class ChangePlan {
   }
 
   /**
-   * Returns the number of a node's elements in a text. With `sign` 1 it adds their names to the table, and with -1 it
-   * removes them.
+   * Counts the direct elements of `node` in a text. For an object node, also adds their names to the name table (`sign`
+   * 1) or removes them (`sign` -1).
    */
   private register(node: number, id: number, { buf, start, end }: Text, sign: number): number {
     const { docs } = this;
@@ -303,8 +308,8 @@ export class ChangePlan {
   }
 
   /**
-   * Writes the new text of a block into `rewritten`, and returns its number of references. `onElements` gets what the
-   * node gains and loses.
+   * Writes the edited text of a block into `rewritten`, and returns its number of references. Calls `onElements` with
+   * the elements that the node gains (`sign` 1) or loses (`sign` -1).
    */
   private splice(block: BlockEdits, onElements: (text: Text, sign: number) => void): number {
     const { place } = block;

@@ -1,15 +1,15 @@
 /**
- * Compares two values, and pairs the members of two objects. Both take linear time, although one look-up by name or
- * index reads a whole piece.
+ * Deep equality of two values, and joining the members of two objects by name. Both take linear time, even though a
+ * single lookup by name or index scans a whole chunk.
  */
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { Text } from '../text/compact-text.ts';
 import { comparableNumber } from '../text/exact-numbers.ts';
 import { type JsonValue, WORK_PER_VALUE } from './json-value.ts';
 
-/** Up to this many members are always looked up one by one. */
+/** Objects with at most this many members use one lookup per member instead of a hash join. */
 const FEW_MEMBERS = 32;
-/** A look-up takes about as long as visiting this many members. */
+/** One lookup by name costs about as much as visiting this many members. */
 const MEMBERS_PER_LOOK_UP = 16;
 const HEAP_BYTES_PER_MEMBER = 256;
 const MAX_BATCH = 256;
@@ -18,12 +18,12 @@ function isSameText(a: Text, b: Text): boolean {
   return a.end - a.start === b.end - b.start && equalBytes(a.buf, a.start, b.buf, b.start, a.end - a.start);
 }
 
-/** Ends the loop by returning true. */
+/** Receives a value and its counterpart, or null if there is none. Returns true to stop the iteration. */
 type PairVisitor = (own: JsonValue, stored: JsonValue | null) => unknown;
 
 /**
- * Visits each member of `object` in order, with the member of `stored` that has its name. Returns true if the visitor
- * has ended the loop.
+ * Visits each member of `object` in order, together with the member of `stored` that has the same name, or null.
+ * Returns true if the visitor stopped the iteration.
  */
 export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVisitor): boolean {
   const count = object.length();
@@ -47,8 +47,8 @@ export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVis
 }
 
 /**
- * Works like `pairMembers` for two arrays of the same length. The batches grow, because most arrays that differ do so
- * early.
+ * Like `pairMembers`, but pairs the elements of two arrays of equal length by index. `stored` is read in batches that
+ * start small and grow, because most unequal arrays differ early.
  */
 function pairElements(array: JsonValue, stored: JsonValue, visit: PairVisitor): boolean {
   const batch: JsonValue[] = [];
@@ -64,8 +64,8 @@ function pairElements(array: JsonValue, stored: JsonValue, visit: PairVisitor): 
 }
 
 /**
- * Returns true if two values are equal. The order of members does not matter, and 1 equals 1.0 unless `isExact`. Only
- * `b` may be a long text outside the arena.
+ * Returns true if two values are deeply equal. Member order is ignored, and 1 equals 1.0 unless `isExact`. If one of
+ * the values is a long text outside the arena, it must be passed as `b`.
  */
 export function areEqual(a: JsonValue, b: JsonValue, isExact = false): boolean {
   if (a.isNumber && b.isNumber) {

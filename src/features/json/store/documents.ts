@@ -1,6 +1,6 @@
 /**
- * The documents of one shard: the directories of their nodes, their size, and how they are freed and defragmented
- * (layout: blocks.ts).
+ * Storage management for the documents of one shard: node directories, memory usage, incremental freeing and
+ * defragmentation. See blocks.ts for the layout.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -11,35 +11,39 @@ import type { ValueKind } from '../../../storage/types/value-kind.ts';
 import { Blocks, ENTRY, ENTRY_WORDS, NODE, NODE_BYTES, referenceAt, TEXT, writeReference } from './blocks.ts';
 import { NameTables } from './name-table.ts';
 
-/** The number of the type in the entry of a key. */
+/** The type id of JSON documents in a key's entry. */
 export const TYPE_JSON = 7;
 /**
- * The value of a key is a document. A node is a value only while it is freed in steps, after a change has removed it.
+ * The value of a key always has the `document` encoding. The `node` encoding is used only to free a node incrementally
+ * after an update has removed it.
  */
 export const ENCODING = { document: 0, node: 1 } as const;
 const PIECE_BYTES = 8180;
-/** Freeing a piece with references costs about as much as freeing this many blocks. */
+/** Freeing a chunk that contains references requires a scan, which costs about as much as freeing this many blocks. */
 const SCAN_COST = 8;
 
-/** An entry of a directory. */
+/** An entry of a node's directory: a chunk's text block, its element count and its id. */
 export interface Piece {
   readonly block: number;
   readonly elements: number;
   readonly id: number;
 }
 
-/** Returns this thread's object for the JSON values of a shard; it is the same for each call. */
+/** Returns this thread's `Documents` instance for the keyspace's shard. */
 export function documentsOf(ks: Keyspace): Documents {
   return ks.values.kind(TYPE_JSON) as Documents;
 }
 
-/** The ValueKind of JSON. Roots, nodes and text blocks are handles in the shard's arena, and need its latch. */
+/**
+ * The ValueKind of JSON documents. Roots, nodes and text blocks are handles in the shard's arena; the caller must hold
+ * the shard's latch.
+ */
 export class Documents extends Blocks implements ValueKind {
   readonly hasher: HalfSipHash;
   readonly names = new NameTables(this);
   /**
-   * The length of text beyond which a value becomes a node, and a piece is split. With its header a piece fills 8 KiB.
-   * Tests lower it.
+   * The maximum text length of a chunk. A longer value becomes a node, and a longer chunk is split. With its header, a
+   * full chunk takes 8 KiB. Tests lower this value.
    */
   pieceBytes = PIECE_BYTES;
 
@@ -50,7 +54,7 @@ export class Documents extends Blocks implements ValueKind {
 
   // ---- nodes
 
-  /** Returns a node without pieces. The caller must add one. */
+  /** Allocates a node with no chunks. The caller must add at least one chunk. */
   createNode(opener: number): number {
     const node = this.arena.allocateZeroed(NODE_BYTES);
     this.setWord(node, NODE.opener, opener);
@@ -59,7 +63,7 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   newPieceId(node: number): number {
-    // After 2^32 splits an id comes again, but never 0, which marks a free slot.
+    // Ids wrap around after 2^32 splits. Skip 0, which marks a free slot in the name table.
     const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
     this.setWord(node, NODE.nextId, id);
     return id;
@@ -69,12 +73,12 @@ export class Documents extends Blocks implements ValueKind {
     return this.word(node, NODE.pieces);
   }
 
-  /** Returns a field of ENTRY for a piece. */
+  /** Returns one field (an ENTRY index) of the directory entry of a chunk. */
   entry(node: number, piece: number, field: number): number {
     return this.word(this.word(node, NODE.directory), piece * ENTRY_WORDS + field);
   }
 
-  /** Returns the number of elements in the pieces before `piece`. */
+  /** Returns the total number of elements in the chunks before the given chunk index. */
   elementsBefore(node: number, piece: number): number {
     return piece === 0 ? 0 : this.entry(node, piece - 1, ENTRY.elementsEnd);
   }
@@ -88,7 +92,7 @@ export class Documents extends Blocks implements ValueKind {
     return { block: this.entry(node, piece, ENTRY.block), elements, id: this.entry(node, piece, ENTRY.id) };
   }
 
-  /** Returns the piece that has the element with this index. */
+  /** Returns the index of the chunk that contains element `index`, found by binary search. */
   pieceWithElement(node: number, index: number): number {
     let [low, high] = [0, this.pieces(node) - 1];
     while (low < high) {
@@ -100,8 +104,8 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   /**
-   * Returns the piece with this id. Ids are given in order, so the search begins where the piece is if none was split
-   * or removed.
+   * Returns the index of the chunk with this id. Ids are assigned sequentially, so the search starts at the index that
+   * the chunk would have if no chunk had been split or removed.
    */
   pieceWithId(node: number, id: number): number {
     const directory = this.word(node, NODE.directory);
@@ -115,7 +119,10 @@ export class Documents extends Blocks implements ValueKind {
     throw new Error('the table of a JSON object names a piece that it does not have');
   }
 
-  /** Replaces the entries [first, end) of the directory. It frees no piece. */
+  /**
+   * Replaces the directory entries [first, end) with `added`, and updates the cumulative element counts. Does not free
+   * the replaced chunks.
+   */
   splicePieces(node: number, first: number, end: number, added: readonly Piece[]): void {
     const pieces = this.pieces(node);
     const count = pieces - (end - first) + added.length;
@@ -136,8 +143,8 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   /**
-   * Returns an upper bound of what the directory allocates while it grows by `pieces` entries, apart from a share of
-   * these entries.
+   * Returns an upper bound on the bytes allocated when the directory grows by the given number of entries, excluding
+   * the per-chunk share that MemoryNeed already counts.
    */
   directoryGrowthBytes(node: number, pieces: number): number {
     const bytes = (this.pieces(node) + pieces) * ENTRY_WORDS * 4;
@@ -150,8 +157,8 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   /**
-   * Makes a directory smaller that is almost empty, if there is memory for it. It ends the promise of an earlier
-   * reservation.
+   * Shrinks a directory that is less than a quarter full, if memory is available. This can cancel an earlier
+   * reservation in the arena.
    */
   shrinkDirectory(node: number): void {
     const bytes = this.pieces(node) * ENTRY_WORDS * 4;
@@ -159,7 +166,7 @@ export class Documents extends Blocks implements ValueKind {
     if (isSparse && this.arena.reserve(2 * bytes)) this.moveDirectory(node, this.pieces(node));
   }
 
-  /** Moves the directory to a block for one and a half times `pieces` entries. */
+  /** Reallocates the directory with capacity for 1.5 times the given number of entries. Returns the new block. */
   private moveDirectory(node: number, pieces: number): number {
     const { arena } = this;
     const old = this.word(node, NODE.directory);
@@ -184,7 +191,7 @@ export class Documents extends Blocks implements ValueKind {
     return this.referencesIn(block).map((at) => referenceAt(buf, at));
   }
 
-  /** Returns the bytes of all blocks of a node and of the nodes in it. */
+  /** Returns the memory used by a node, including its nested nodes. */
   nodeMemory(node: number): number {
     let bytes = NODE_BYTES + this.arena.blockBytes(this.word(node, NODE.directory));
     if (this.word(node, NODE.table) !== 0) bytes += this.arena.blockBytes(this.word(node, NODE.table));
@@ -201,7 +208,7 @@ export class Documents extends Blocks implements ValueKind {
     return encoding === ENCODING.node ? this.nodeMemory(root) : this.textMemory(root);
   }
 
-  /** Redis reports this for the values of all modules. */
+  /** Redis reports `raw` as the OBJECT ENCODING of all module values. */
   encodingName(): string {
     return 'raw';
   }
@@ -222,8 +229,8 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   /**
-   * Frees a text block and its nodes, from the end. Returns what is left of the budget, or -1 if the block is still
-   * there.
+   * Frees the nodes that a text block references, last first, and then the block. Returns the remaining budget, or -1
+   * if the budget ran out before the block was freed.
    */
   private releaseText(block: number, budget: number): number {
     if (this.word(block, TEXT.references) !== 0) {
@@ -254,7 +261,7 @@ export class Documents extends Blocks implements ValueKind {
 
   // ---- defragmentation
 
-  /** Moves the nodes of a text block, and all that is in them. Returns true if the next step must continue. */
+  /** Relocates the nodes that a text block references, recursively. Returns true if work remains for another step. */
   defragment(block: number, mover: BlockMover): boolean {
     if (this.word(block, TEXT.references) === 0) return false;
     const offsets = this.referencesIn(block);

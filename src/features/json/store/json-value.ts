@@ -1,6 +1,7 @@
 /**
- * One value in a stored document or in plain compact text, and the ways to its elements. Paths are evaluated on these
- * objects. They point into the arena, so they are valid only under the shard's latch, and until the document changes.
+ * A view of one value in a stored document or in plain compact text, with access to its children. Paths are evaluated
+ * on these views. They point into the arena, so they are valid only while the shard's latch is held and until the
+ * document changes.
  */
 
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
@@ -22,16 +23,19 @@ import { ENTRY, NODE, nextReference, nodesInText, REFERENCE, REFERENCE_BYTES, re
 import type { Documents } from './documents.ts';
 import { TextWalk } from './text-walk.ts';
 
-/** The names that JSON.TYPE gives. */
+/** The type names that JSON.TYPE returns. */
 export type JsonKind = 'object' | 'array' | 'string' | 'integer' | 'number' | 'boolean' | 'null';
 
 /** Visiting a value takes about as long as skipping this many bytes. */
 export const WORK_PER_VALUE = 32;
 
-/** A value and its place take up to this much of the heap. */
+/** An upper bound on the heap usage of a JsonValue and its `place`. */
 const HEAP_BYTES_PER_VALUE = 192;
 
-/** A text in which values lie: a piece of `node`, the root block (node 0), or text outside the arena (block 0). */
+/**
+ * The text that contains a value: a chunk of `node`, the root block (`node` is 0), or text outside the arena (`block`
+ * is 0).
+ */
 export interface Place extends Text {
   readonly docs: Documents;
   readonly budget: Budget;
@@ -40,24 +44,27 @@ export interface Place extends Text {
   readonly piece: number;
 }
 
-/** Ends a loop over values by returning true. */
+/** A callback for iterating over values. Returns true to stop the iteration. */
 export type Visitor = (value: JsonValue) => unknown;
 
-/** A view of buf[start, end) that copies nothing. Begin with `ofDocument` or `ofText`. */
+/** A zero-copy view of the JSON value in buf[start, end). Obtain the root value with `ofDocument` or `ofText`. */
 export class JsonValue implements Text {
   readonly place: Place;
   readonly buf: Buffer;
-  /** The start of its name if it is a member, otherwise the same as `start`. */
+  /** The offset of the member's name if this value is an object member, otherwise equal to `start`. */
   readonly entryStart: number;
   readonly start: number;
   readonly end: number;
-  /** The array or object that it is in, or null. */
+  /** The enclosing array or object, or null for the root. */
   readonly parent: JsonValue | null;
-  /** The number of arrays and objects around it. */
+  /** The number of enclosing arrays and objects. */
   readonly depth: number;
-  /** True if it is an element of its place's node, and not of a value inside the piece. */
+  /**
+   * True if this value is a direct child of the node that owns its chunk, rather than nested in another value within
+   * the chunk.
+   */
   readonly isOfNode: boolean;
-  /** The node that has its contents, or 0 if they are buf[start, end). */
+  /** The node that stores this value's contents, or 0 if they are inline in buf[start, end). */
   readonly node: number;
   private isHeld = false;
   private knownLength = -1;
@@ -74,7 +81,7 @@ export class JsonValue implements Text {
     this.node = place.buf[start] === REFERENCE ? referenceAt(place.buf, start) : 0;
   }
 
-  /** Returns the whole document with this root block. */
+  /** Returns the root value of the document with this root block. */
   static ofDocument(docs: Documents, root: number, budget: Budget): JsonValue {
     return JsonValue.ofText(docs, docs.text(root), budget, root);
   }
@@ -83,7 +90,10 @@ export class JsonValue implements Text {
     return new JsonValue({ buf, start, end, docs, budget, block, node: 0, piece: 0 }, start, start, end, null);
   }
 
-  /** Counts the heap memory of a value that is kept, and of the values around it, which it keeps alive. */
+  /**
+   * Charges the budget for the heap usage of a value that the caller retains, and of its ancestors, which it keeps
+   * reachable. Each value is charged once.
+   */
   hold(): void {
     if (this.isHeld) return;
     this.isHeld = true;
@@ -91,7 +101,7 @@ export class JsonValue implements Text {
     this.parent?.hold();
   }
 
-  /** The first byte of its text. */
+  /** The first byte of the value's text, which identifies its type. */
   get opener(): number {
     return this.node === 0 ? this.buf[this.start] : this.place.docs.word(this.node, NODE.opener);
   }
@@ -128,7 +138,7 @@ export class JsonValue implements Text {
     return this.isNull ? 'null' : 'boolean';
   }
 
-  /** A number that no other value of the shard has. */
+  /** A number that uniquely identifies this value within the shard. */
   get address(): number {
     return (this.place.block >>> 0) * 16 + this.start - this.place.start;
   }
@@ -138,7 +148,7 @@ export class JsonValue implements Text {
     return { buf: this.buf, start: this.entryStart, end: this.start - 1 };
   }
 
-  /** Returns the number of elements or members, or the UTF-8 bytes of a string. */
+  /** Returns the number of elements of an array, members of an object, or decoded UTF-8 bytes of a string. */
   length(): number {
     if (this.node !== 0) return this.place.docs.elements(this.node);
     if (this.knownLength < 0) this.knownLength = this.countInText();
@@ -154,7 +164,7 @@ export class JsonValue implements Text {
     return this.isObject ? count / 2 : count;
   }
 
-  /** Returns the place of one piece of its node. */
+  /** Returns the text of one chunk of this value's node. */
   placeOf(piece: number): Place {
     const { docs, budget } = this.place;
     const block = docs.entry(this.node, piece, ENTRY.block);
@@ -163,8 +173,8 @@ export class JsonValue implements Text {
   }
 
   /**
-   * Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor has
-   * ended the loop.
+   * Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor
+   * stopped the iteration.
    */
   each(visit: Visitor, first = 0): boolean {
     if (!this.isArray && !this.isObject) return false;
@@ -236,7 +246,7 @@ export class JsonValue implements Text {
     return found;
   }
 
-  /** Writes its compact text. */
+  /** Writes the value's compact text to `out`, expanding references to nodes. */
   write(out: TextSink): void {
     const { buf, end, place } = this;
     if (place.block === 0 || place.docs.word(place.block, TEXT.references) === 0) return out.raw(buf, this.start, end);
@@ -251,12 +261,12 @@ export class JsonValue implements Text {
     }
   }
 
-  /** Returns the nodes that its text refers to. */
+  /** Returns the nodes that the value's text references directly. */
   nodes(): number[] {
     return nodesInText(this);
   }
 
-  /** Returns a copy of its compact text. */
+  /** Returns a copy of the value's compact text, with all references expanded. */
   copy(): Text {
     const { docs, block } = this.place;
     const isDocument = this.parent === null && block !== 0;
@@ -266,7 +276,7 @@ export class JsonValue implements Text {
     return { buf: out.buf, start: 0, end: out.end };
   }
 
-  /** Returns the UTF-8 bytes of a string. They may lie in the arena. */
+  /** Returns the decoded UTF-8 bytes of a string value. The result may alias arena memory. */
   string(): Buffer {
     this.place.budget.spend(this.end - this.start + WORK_PER_VALUE);
     return decodeString(this.node === 0 ? this : this.copy());

@@ -1,19 +1,25 @@
-/** How much memory must be reserved before a text is stored (packing.ts). */
+/** Computes how much memory must be reserved before packing.ts stores a text. */
 import { CLOSE_OBJECT, COLON, OPEN_OBJECT, QUOTE, skipString, type Text } from '../text/compact-text.ts';
 import type { Documents } from './documents.ts';
 
-/** A piece has a header, perhaps a reference, and an entry in each size of a growing directory. */
+/**
+ * The overhead per chunk: its header, possibly a reference, and a directory entry in each reallocation of a growing
+ * directory.
+ */
 const BYTES_PER_PIECE = 128;
-/** A node has a directory and a table, its last piece is short, and so are the pieces around its reference. */
+/**
+ * The overhead per node: its directory and name table, its partly filled last chunk, and the partly filled chunks
+ * around its reference.
+ */
 const BYTES_PER_NODE = 256 + 3 * BYTES_PER_PIECE;
-/** A name has a slot in each size of a growing table. */
+/** The overhead per member name: one slot in each reallocation of a growing name table. */
 const BYTES_PER_NAME = 56;
 const LAST_TABLE_BYTES_PER_NAME = 14;
 const LAST_DIRECTORY_BYTES_PER_PIECE = 18;
-/** A piece is shorter than this, apart from one long name. */
+/** An upper bound on the size of a chunk, not counting a single long member name. */
 const SHORT_BLOCK_BYTES = 32 * 1024;
 
-/** Upper bounds of what will be allocated, as `Keyspace.reserve` takes them. */
+/** Upper bounds on the total allocation and on the largest single allocation, as passed to `Keyspace.reserve`. */
 export class MemoryNeed {
   bytes = 0;
   largestBytes = 0;
@@ -23,14 +29,14 @@ export class MemoryNeed {
     this.largestBytes = Math.max(this.largestBytes, largestBytes);
   }
 
-  /** Adds a text that fits into one piece. */
+  /** Accounts for a text of `bytes` bytes that fits in one chunk. */
   addPiece(bytes: number): void {
     this.add(bytes + BYTES_PER_PIECE);
   }
 
   /**
-   * Adds a text of any length. It reads a long one, because a bound for all texts of its length would be sixteen times
-   * as much.
+   * Accounts for a text of any length. A long text is scanned, because a worst-case bound based on its length alone
+   * would be sixteen times as large.
    */
   addText(docs: Documents, text: Text): void {
     const bytes = text.end - text.start;
@@ -46,16 +52,23 @@ export class MemoryNeed {
 }
 
 /**
- * Returns the most pieces that one node gets for a text. Two neighbours together have at least half of `pieceBytes`.
+ * Returns an upper bound on the number of chunks that one node needs for a text of `bytes` bytes. Any two adjacent
+ * chunks together contain at least half the maximum chunk size.
  */
 export function maxPieces(docs: Documents, bytes: number): number {
   return 4 * Math.ceil(bytes / docs.pieceBytes);
 }
 
-/** Counts the values that become nodes, and the members of those. */
+/**
+ * Counts the values that are long enough to become nodes and the members of those nodes, and finds the longest
+ * oversized name.
+ */
 function longValuesIn({ buf, start, end }: Text, pieceBytes: number) {
   const found = { nodes: 0, names: 0, longestName: 0 };
-  /** This stack has the offset of each open array or object, and the names so far of the one around it. */
+  /**
+   * A stack with two items per open array or object: its start offset, and the number of names seen so far in its
+   * parent.
+   */
   const open: number[] = [];
   let names = 0;
   for (let at = start; at < end; ) {

@@ -1,8 +1,9 @@
 /**
- * The table of an object's node, which says in which piece a name is. It has open addressing, and holds no names: a hit
- * must be confirmed in the piece. The hash has the secret key of the keyspace.
+ * The hash table of an object node, which maps a member name to the chunk that contains it. It uses linear probing and
+ * stores only hashes, so a hit must be confirmed by scanning the chunk. The hash function is keyed with the keyspace's
+ * secret.
  *
- *   slot   | hash of the name | id of the piece, or 0 if the slot is free |
+ *   slot   | hash of the name | id of the chunk, or 0 if the slot is free |
  */
 import { type Blocks, NODE } from './blocks.ts';
 
@@ -16,12 +17,18 @@ function slotsFor(names: number): number {
   return Math.max(Math.ceil(names / LOAD_AFTER_RESIZE), MIN_SLOTS);
 }
 
-/** Home slots ascend with the hashes, so a resize reads and writes memory in order. */
+/**
+ * Returns the first slot to probe for a hash. The mapping is monotonic, so a resize reads and writes memory
+ * sequentially.
+ */
 function homeOf(hash: number, slots: number): number {
   return Math.floor(((hash >>> 0) / 2 ** 32) * slots);
 }
 
-/** Works on the table of any node of a shard, under its latch. The caller reserves `growthBytes` before `grow`. */
+/**
+ * Operations on the name tables of one shard's nodes. The caller must hold the shard's latch, and must reserve
+ * `growthBytes` before calling `grow`.
+ */
 export class NameTables {
   private readonly blocks: Blocks;
 
@@ -40,8 +47,8 @@ export class NameTables {
   }
 
   /**
-   * Makes a table smaller that is almost empty, if there is memory for it. It ends the promise of an earlier
-   * reservation.
+   * Shrinks a table whose load factor is below MIN_LOAD, if memory is available. This can cancel an earlier reservation
+   * in the arena.
    */
   shrink(node: number, names: number): void {
     const slots = this.blocks.word(node, NODE.slots);
@@ -69,7 +76,7 @@ export class NameTables {
     if (old !== 0) blocks.arena.release(old);
   }
 
-  /** Returns the ids of the pieces that have a name with this hash. */
+  /** Returns the ids of the chunks that contain a name with this hash. */
   piecesWith(node: number, hash: number): number[] {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
@@ -81,7 +88,7 @@ export class NameTables {
     return ids;
   }
 
-  /** Adds a name, for which `grow` has made space. */
+  /** Inserts the hash of a name that is in chunk `id`. The caller must have ensured capacity with `grow`. */
   add(node: number, hash: number, id: number): void {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
@@ -92,7 +99,7 @@ export class NameTables {
     blocks.setWord(table, slot * 2 + 1, id);
   }
 
-  /** Removes a name. Later slots move into the gap, so that no search ends too early. */
+  /** Removes a name with backward-shift deletion, so that no probe sequence stops early at the freed slot. */
   remove(node: number, hash: number, id: number): void {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);

@@ -1,8 +1,8 @@
 /**
- * Turns long compact text into nodes and pieces. The text lies outside the arena, and may have references already.
+ * Splits long compact text into nodes and chunks. The input lies outside the arena and may already contain references.
  *
- * Invariant 1: a piece ends behind each new node, and is stored before that node is filled. So at every yield all
- *              blocks can be reached from the root, and a build that is given up can be freed.
+ * Invariant 1: a chunk ends right after the reference to a new node, and is stored before that node is filled. At every
+ * yield, all allocated blocks are therefore reachable from the root, and an abandoned build can be freed.
  */
 
 import { runToEnd } from '../../../env/pauses.ts';
@@ -21,10 +21,10 @@ import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
 import type { Documents, Piece } from './documents.ts';
 
-/** The memory for a new node, and for the header of a piece. */
+/** The memory to reserve for a new node and for a chunk's header. */
 const BYTES_PER_LEVEL = 256;
 
-/** Packs one text. Its methods yield after each piece. */
+/** Stores one text as nodes and chunks. The generator methods yield after each chunk. */
 export class Packer {
   private readonly docs: Documents;
   private readonly buf: Buffer;
@@ -44,7 +44,9 @@ export class Packer {
     this.reserve = reserve;
   }
 
-  /** Stores the text as a document, and calls `keep` with its root as soon as that exists. Returns the root. */
+  /**
+   * Stores the text as a document and returns its root block. Calls `keep` with the root as soon as it is allocated.
+   */
   *document(keep: (root: number) => void = () => {}): Generator<void, number> {
     const { docs, at, end } = this;
     const isLong = this.valueEnd(at) < 0;
@@ -58,8 +60,8 @@ export class Packer {
   }
 
   /**
-   * Stores the text of a piece of `node` that has become too long, as pieces of about `targetBytes`. Returns them for
-   * the directory.
+   * Splits the text of an oversized chunk of `node` into chunks of about `targetBytes`. Returns their directory
+   * entries, which the caller must insert.
    */
   split(node: number, targetBytes: number): Piece[] {
     const pieces: Piece[] = [];
@@ -67,7 +69,7 @@ export class Packer {
     return pieces;
   }
 
-  /** Fills a new node with the value at `at`, and moves behind it. */
+  /** Fills a new node with the value that starts at `at`, and advances past that value. */
   private *fill(node: number): Generator<void, void> {
     const { docs } = this;
     this.at++;
@@ -101,7 +103,7 @@ export class Packer {
     }
   }
 
-  /** Moves behind the characters of one piece, and returns their number. */
+  /** Advances past one chunk's worth of string content, and returns its length in decoded bytes. */
   private takeCharacters(targetBytes: number): number {
     const { buf } = this;
     const limit = Math.min(this.at + targetBytes, this.end);
@@ -113,8 +115,9 @@ export class Packer {
   }
 
   /**
-   * Moves to the end of the last element of one piece, and returns their number. If that element needs a node, it stops
-   * at the start of the value, and the number is negative. It adds the hashes of the names to `hashes`.
+   * Advances past one chunk's worth of elements and returns their count. If the last element needs its own node, stops
+   * at the start of its value and returns the count negated. For an object, appends the hashes of the member names to
+   * `hashes`.
    */
   private takeElements(targetBytes: number, hashes: number[] | null): number {
     const { buf, end } = this;
@@ -131,7 +134,9 @@ export class Packer {
     }
   }
 
-  /** Returns the end of the value at `start`, or -1 if it needs a node. */
+  /**
+   * Returns the end offset of the value at `start`, or -1 if the value is too long to store inline and needs a node.
+   */
   private valueEnd(start: number): number {
     const { buf, end } = this;
     const first = buf[start];
@@ -141,7 +146,10 @@ export class Packer {
     return valueEnd > limit ? -1 : valueEnd;
   }
 
-  /** Returns a new text block with buf[start, end), a reference to `node` unless that is 0, and perhaps a comma. */
+  /**
+   * Allocates a text block that contains buf[start, end), then a reference to `node` unless it is 0, then a comma if
+   * `hasComma`.
+   */
   private store(start: number, end: number, node: number, hasComma: boolean): number {
     const { scratch } = this;
     scratch.end = 0;

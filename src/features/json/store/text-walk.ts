@@ -1,6 +1,6 @@
 /**
- * Writes the text of a stored value, with the text of each node in place of its reference. It reads through a view,
- * which may show an earlier moment.
+ * Serializes a stored value by replacing each reference with the text of its node. Blocks are read through a BlockView,
+ * which may show a snapshot.
  */
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { closerOf, QUOTE } from '../text/compact-text.ts';
@@ -17,8 +17,8 @@ import {
 } from './blocks.ts';
 
 /**
- * The position in one node, or with node 0 in the root block. It has no offsets of segments, because a view may find a
- * block elsewhere later.
+ * The position within one node, or within the root block if `node` is 0. `offset` is relative to the block's text
+ * rather than to its segment, because a view may find the block at another address in a later step.
  */
 interface Position {
   readonly node: number;
@@ -26,7 +26,7 @@ interface Position {
   offset: number;
 }
 
-/** Call `beginDocument` or `beginNode`, then `step` until it returns false. */
+/** An incremental serializer. Call `beginDocument` or `beginNode`, then call `step` until it returns false. */
 export class TextWalk {
   private readonly view: BlockView;
   private readonly out: TextSink;
@@ -60,7 +60,7 @@ export class TextWalk {
     return this.positions.length > 0;
   }
 
-  /** Writes up to the next reference, or to the end of the block. */
+  /** Writes one run: the text up to the next reference or the end of the block. */
   private writeRun(position: Position): void {
     const { node, piece } = position;
     const isLast = node === 0 || piece === this.word(node, NODE.pieces) - 1;

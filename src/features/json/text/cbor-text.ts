@@ -1,6 +1,6 @@
 /**
- * Turns CBOR (RFC 8949) into JSON text. Redis 8.8 saves documents like that, with the typed arrays of RFC 8746 for
- * arrays of numbers. The library reads one token at a time, so no tree of objects is built in the heap.
+ * Converts CBOR (RFC 8949) to JSON text. Redis 8.8 saves documents as CBOR, using RFC 8746 typed arrays for numeric
+ * arrays. The cborg tokenizer reads one token at a time, so no object tree is built on the heap.
  */
 import type { Token, Tokenizer } from 'cborg';
 import { isError } from '../../../env/thrown.ts';
@@ -32,7 +32,7 @@ const OPTIONS = {
   allowInfinity: false,
   rejectInvalidUtf8: true,
 };
-/** The first bytes of a text whose length has 32 bits, and of one whose length has 64. */
+/** The initial bytes of a CBOR text string with a 32-bit length and with a 64-bit length. */
 const LONG_STRING = 0x7a;
 const HUGE_STRING = 0x7b;
 const LONG_STRING_HEAD_BYTES = 5;
@@ -43,7 +43,7 @@ const WORK_PER_STRING_BYTE = 4;
 interface ElementType {
   readonly bytes: number;
   read(buf: Buffer, at: number): number | bigint;
-  /** It is absent for integers. */
+  /** The floating-point type of the elements. Undefined for integer arrays. */
   readonly float?: FloatType;
 }
 
@@ -63,10 +63,10 @@ const TYPED_ARRAYS = new Map<number, ElementType>([
   [0x10000, { bytes: 2, read: (buf, at) => brainFloatOf(buf.readUInt16LE(at)), float: FLOAT_TYPES.bf16 }],
 ]);
 
-/** Thrown for a tag that may be that of a later server. */
+/** Thrown for an unknown CBOR tag, which a newer server version may have written. */
 export class UnknownTagError extends JsonError {}
 
-/** An array or map that has begun. A map has two items for each member. */
+/** An array or map that is still being read. A map counts two items (name and value) per member. */
 interface OpenValue {
   readonly isMap: boolean;
   readonly items: number;
@@ -76,8 +76,8 @@ interface OpenValue {
 let library: ReturnType<typeof loadCbor> | null = null;
 
 /**
- * Returns the text of one value, which still needs the check of all texts. Between its steps it yields the work that it
- * has done. Throws JsonError, and what `allow` throws for the length of the result.
+ * Converts one CBOR value to JSON text, which the caller must still validate. Yields the work done after each step.
+ * Throws JsonError for invalid CBOR. `allow` is called with the result's length before the buffer grows, and may throw.
  */
 export function textOfCbor(cbor: Text, allow: (bytes: number) => void): Generator<number, Text> {
   return new CborReader(bytesOf(cbor), new ConvertedText(cbor.end - cbor.start, allow)).document();
@@ -116,7 +116,7 @@ class CborReader {
     return out;
   }
 
-  /** Writes what stands before the next item. Returns true if that is the name of a member. */
+  /** Writes the separator (comma or colon) that precedes the next item. Returns true if that item is a member name. */
   private beginItem(): boolean {
     const around = this.open.at(-1);
     if (around === undefined) return false;
@@ -131,7 +131,7 @@ class CborReader {
     try {
       return this.tokens.next();
     } catch (error) {
-      // The library has no class for its errors.
+      // cborg has no error class, so its errors are recognized by their message.
       throw isError(error) && error.message.startsWith('CBOR decode error') ? new JsonError(error.message) : error;
     }
   }
@@ -153,7 +153,10 @@ class CborReader {
     else out.ascii(String(value));
   }
 
-  /** The library would make one string of it, which could fill the heap (rule "reserve before the heap grows"). */
+  /**
+   * Converts a string with a 32-bit length in chunks. cborg would decode it into one JavaScript string, which could
+   * exhaust the heap (rule "reserve before the heap grows").
+   */
   private *longString(): Generator<number, void> {
     const { bytes, out } = this;
     const start = this.tokens.pos() + LONG_STRING_HEAD_BYTES;
@@ -161,7 +164,7 @@ class CborReader {
     if (end > bytes.length) throw new JsonError('a string has no end');
     out.byte(QUOTE);
     for (let at = start; at < end; at += STRING_PIECE_BYTES) {
-      // Read as latin1, the bytes of UTF-8 pass unchanged, also where a piece ends within a character.
+      // Decoding as latin1 passes UTF-8 bytes through unchanged, even if a chunk ends inside a character.
       const piece = bytes.toString('latin1', at, Math.min(at + STRING_PIECE_BYTES, end));
       const escaped = Buffer.from(JSON.stringify(piece), 'latin1');
       out.raw(escaped, 1, escaped.length - 1);

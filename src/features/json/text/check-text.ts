@@ -1,7 +1,7 @@
 /**
- * Checks the JSON of a client and makes it compact: no white space, one spelling for each string, the last of equal
- * names. The order of members and the digits of numbers stay. Text that is compact already, as that of JSON.stringify,
- * is not copied.
+ * Validates a client's JSON and converts it to compact text: whitespace is removed, strings get canonical escapes, and
+ * the last of duplicate member names wins. Member order and the digits of numbers are preserved. Text that is already
+ * compact, such as the output of JSON.stringify, is not copied.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -14,13 +14,13 @@ import { keepMembers, keptMembers, mayHaveEqualNames } from './equal-names.ts';
 import { TextBuffer } from './text-buffer.ts';
 import { usualDepth } from './usual-text.ts';
 
-/** Compact text, and the number of arrays and objects around its deepest value. */
+/** Validated compact text, with its maximum nesting depth of arrays and objects. */
 export interface CheckedText extends Text {
   readonly depth: number;
 }
 
 const KEPT_MEMBERS = 1024;
-/** A number becomes a string for arithmetic, so its length has a bound. */
+/** The length of a number is limited because arithmetic converts it to a JavaScript string. */
 const MAX_NUMBER_BYTES = 4096;
 /** A number without an exponent that is no longer than this is finite. */
 const FINITE_DIGITS = 308;
@@ -32,10 +32,11 @@ const BYTES_PER_STEP = 32 * 1024;
 /** The value of `firstMembers` for an array. */
 const ARRAY = -1;
 
-/** The arrays and objects that have begun and not ended. */
+/** The parser's stack of open arrays and objects. */
 class OpenValues {
   /**
-   * These arrays hold, by level, the index of its first member or ARRAY, and the number of rewritten escapes before it.
+   * Per nesting level: the index of the object's first member (or ARRAY), and the number of escapes rewritten before
+   * the level was opened.
    */
   readonly firstMembers = new Int32Array(MAX_DEPTH);
   readonly escapes = new Int32Array(MAX_DEPTH);
@@ -45,7 +46,7 @@ class OpenValues {
 
   growMembers(): void {
     const { starts, marks } = this;
-    // Both arrays are replaced together, so a refused allocation leaves their lengths equal.
+    // Both arrays are replaced in one assignment, so their lengths stay equal if an allocation fails.
     [this.starts, this.marks] = [newArray(Int32Array, 2 * starts.length), newArray(Int32Array, 2 * starts.length)];
     this.starts.set(starts);
     this.marks.set(marks);
@@ -56,15 +57,15 @@ const views = new LastView();
 let reused: OpenValues | null = null;
 
 /**
- * Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column
- * of a mistake.
+ * Validates buf[start, end) and returns it as compact text, which may alias the input. Throws JsonError with the line
+ * and column of a syntax error.
  */
 export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
   const depth = usualDepth(buf, views.of(buf), start, end);
   return depth < 0 ? checkFully(buf, start, end, hasher) : { buf, start, end, depth };
 }
 
-/** Works like `checkText`, without its shortcut for usual text. */
+/** Like `checkText`, but without the fast path for typical compact text. */
 export function checkFully(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
   reused ??= new OpenValues();
   try {
@@ -76,7 +77,10 @@ export function checkFully(buf: Buffer, start: number, end: number, hasher: Half
   }
 }
 
-/** Works like `checkText`, but yields between values after about 32 KiB. The bytes must not change meanwhile. */
+/**
+ * Like `checkText`, but yields between values about every 32 KiB. The input must not change until the generator
+ * finishes.
+ */
 export function* checkTextInSteps({ buf, start, end }: Text, hasher: HalfSipHash): Generator<void, CheckedText> {
   if (end - start <= BYTES_PER_STEP) return checkText(buf, start, end, hasher);
   const check = new TextCheck(buf, start, end, hasher, new OpenValues());
@@ -84,7 +88,10 @@ export function* checkTextInSteps({ buf, start, end }: Text, hasher: HalfSipHash
   return check.result();
 }
 
-/** Each method that reads takes the offset of its first byte, and returns the offset behind its last. */
+/**
+ * The full validator. Each parsing method takes the offset of the first byte to read and returns the offset after the
+ * last byte consumed.
+ */
 class TextCheck {
   private readonly buf: Buffer;
   private readonly view: DataView;
@@ -92,10 +99,13 @@ class TextCheck {
   private readonly start: number;
   private readonly end: number;
   private readonly hasher: HalfSipHash;
-  /** The result so far is `out`, followed by the input from `copied` on. It is null until the two differ. */
+  /**
+   * The result so far is `out` followed by the input from offset `copied` on. `out` stays null while the result equals
+   * the input.
+   */
   private out: TextBuffer | null = null;
   private copied: number;
-  /** Where the next step begins, and the number of open values there. */
+  /** The input offset and the nesting level at which the next step resumes. */
   private at: number;
   private level = 0;
   private members = 0;
@@ -113,8 +123,8 @@ class TextCheck {
   }
 
   /**
-   * Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself,
-   * because the compiler would not inline all those calls.
+   * Validates values until about `bytes` bytes are consumed. Returns true if values remain. The whitespace tests are
+   * inlined by hand, because V8 would not inline that many calls.
    */
   step(bytes: number): boolean {
     const { buf, end } = this;
@@ -161,7 +171,10 @@ class TextCheck {
     return at < this.end ? this.buf[at] : END;
   }
 
-  /** Leaves out the input from `from` to `to`. Returns the result so far, to which the caller may add other bytes. */
+  /**
+   * Omits the input range [from, to) from the result. Returns the result so far, to which the caller may append a
+   * replacement.
+   */
   private replace(from: number, to: number): TextBuffer {
     this.out ??= new TextBuffer(this.end - this.start);
     this.out.raw(this.buf, this.copied, from);
@@ -169,7 +182,7 @@ class TextCheck {
     return this.out;
   }
 
-  /** Leaves out white space, if there is any. */
+  /** Skips any whitespace at `from` and omits it from the result. */
   private space(from: number): number {
     let at = from;
     for (let byte = this.peek(at); byte === 32 || byte === 10 || byte === 13 || byte === 9; ) byte = this.peek(++at);
@@ -207,7 +220,8 @@ class TextCheck {
       return;
     }
     if (this.peek(at) !== 125) this.fail('expected `,` or `}`', at);
-    // Marks are made from the input, in which equal names may have different spellings.
+    // The name hashes are computed from the raw input, where equal names can be escaped differently. So always check
+    // for duplicates if an escape was rewritten inside this object.
     if (this.escapes !== this.open.escapes[level] || mayHaveEqualNames(this.open.marks, first, this.members))
       this.dropEqualNames(first, at);
     this.members = first;
@@ -222,7 +236,7 @@ class TextCheck {
     open.starts[member] = start - this.copied + (this.out === null ? 0 : this.out.end);
     let mark = 0;
     let at = start + 1;
-    // Most names have only plain ASCII characters, and are read once.
+    // Fast path: most names contain only plain ASCII, and are scanned and hashed in a single pass.
     for (; at < end && buf[at] > 34 && buf[at] < 128 && buf[at] !== 92; at++)
       mark = (Math.imul(mark, 31) + buf[at]) | 0;
     if (this.peek(at) !== 34)
@@ -244,7 +258,7 @@ class TextCheck {
     if (kept !== null) keepMembers(this.replace(closer, closer), starts, kept);
   }
 
-  /** Reads the rest of a string, whose inside begins at `at`. */
+  /** Reads the rest of a string whose content starts at `at`, including the closing quote. */
   private string(at: number): number {
     const { buf, view, end } = this;
     let bits = 0;
@@ -252,7 +266,7 @@ class TextCheck {
       if (at + 4 <= end) {
         const word = view.getInt32(at, true);
         bits |= word;
-        // The lowest bit of `special` lies in the first byte that is a control character, a quote or a backslash.
+        // The lowest set bit of `special` is in the first byte that is a control character, a quote or a backslash.
         const special = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & TOP_BITS;
         if (special === 0) {
           at += 4;
@@ -283,7 +297,10 @@ class TextCheck {
     return at + 2;
   }
 
-  /** Python writes every character outside ASCII like this, so it makes no string. */
+  /**
+   * Rewrites a `\uXXXX` escape or surrogate pair in canonical form. Avoids allocating a string, because Python escapes
+   * every non-ASCII character this way.
+   */
   private unicodeEscape(start: number): number {
     let end = start + 6;
     let code = this.codeUnit(start);
@@ -345,10 +362,10 @@ class TextCheck {
   }
 }
 
-/** The compact spellings of the ASCII characters that have been needed, with quotes. */
+/** A cache of the canonical JSON encodings of ASCII characters, including the quotes. */
 const spellings: Buffer[] = [];
 
-/** Writes the compact spelling of a code point. */
+/** Writes a code point in canonical form: UTF-8, or the escape that JSON.stringify uses. */
 function writeCharacter(out: TextBuffer, code: number): void {
   if (code < 0x80) {
     spellings[code] ??= encodeString(String.fromCharCode(code));

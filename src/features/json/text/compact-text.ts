@@ -1,6 +1,7 @@
 /**
- * Reads compact text: valid JSON without white space, in which each string has one spelling (check-text.ts). Stored
- * text may also have references in place of values (store/blocks.ts). Nothing here checks the bytes.
+ * Scanners for compact text: valid JSON without whitespace, in which strings use canonical escapes (check-text.ts).
+ * Stored text may also contain references in place of values (store/blocks.ts). These functions do not validate their
+ * input.
  */
 import { newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
 
@@ -12,7 +13,7 @@ export const OPEN_ARRAY = 91;
 export const CLOSE_ARRAY = 93;
 export const OPEN_OBJECT = 123;
 export const CLOSE_OBJECT = 125;
-/** The max number of arrays and objects around each other. */
+/** The maximum nesting depth of arrays and objects. */
 export const MAX_DEPTH = 128;
 
 /** The bytes buf[start, end). */
@@ -72,7 +73,7 @@ export function skipValue(buf: Buffer, at: number, limit: number): number {
   return limit + 1;
 }
 
-/** Returns the number of UTF-8 bytes that buf[start, end), the inside of a string, stands for. */
+/** Returns the decoded length in UTF-8 bytes of the string content in buf[start, end), which excludes the quotes. */
 export function decodedLength(buf: Buffer, start: number, end: number): number {
   let length = 0;
   for (let at = start; at < end; length++) at += characterBytes(buf, at);
@@ -85,7 +86,7 @@ export function characterBytes(buf: Buffer, at: number): number {
   return buf[at + 1] === 117 ? 6 : 2;
 }
 
-/** The bytes that the short escapes stand for, by their letter. */
+/** Maps the character after the backslash of a two-character escape to the byte that it represents. */
 export const ESCAPED: Readonly<Record<number, number | undefined>> = {
   34: 34,
   47: 47,

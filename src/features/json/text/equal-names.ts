@@ -1,6 +1,6 @@
 /**
- * Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact
- * text.
+ * Detects and removes duplicate member names in an object. In these functions, `starts` contains the offset of each
+ * member in compact text.
  */
 
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
@@ -10,19 +10,24 @@ import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
 /**
- * The marks of this many members fit the bits of one word, and those of MANY_MEMBERS the bits of `seenBits`. More
- * members need a table.
+ * Up to FEW_MEMBERS name hashes are screened with a 32-bit bitmap, and up to MANY_MEMBERS with the bitmap `seenBits`.
+ * Larger objects always use the hash table in `keptMembers`.
  */
 const FEW_MEMBERS = 16;
 const MANY_MEMBERS = 512;
-/** A client can choose names whose bits collide, so the searches for equal marks have a bound. */
+/**
+ * The maximum number of linear searches for an equal hash, because a client can choose names whose bitmap bits collide.
+ */
 const MAX_SEARCHES = 32;
 const seenBits = new Int32Array(512);
 
-/** Returns false if the names of an object certainly differ. marks[first, end) has a cheap hash of each. */
+/**
+ * Returns false only if an object certainly has no duplicate names. The array's range [first, end) contains a cheap
+ * hash of each name.
+ */
 export function mayHaveEqualNames(marks: Int32Array, first: number, end: number): boolean {
   if (end - first > FEW_MEMBERS) return end - first > MANY_MEMBERS || mayHaveEqualAmongMany(marks, first, end);
-  // Each mark sets one bit, and only a mark whose bit is set already is compared with the others.
+  // Each hash sets one bit. A hash is compared with the earlier hashes only if its bit is already set.
   let seen = 0;
   for (let i = first; i < end; i++) {
     const bit = 1 << (Math.imul(marks[i], 0x9e3779b1) >>> 27);
@@ -45,9 +50,9 @@ function mayHaveEqualAmongMany(marks: Int32Array, first: number, end: number): b
 }
 
 /**
- * Returns for each member the index of the one whose text takes its place: the last of equal names takes the place of
- * the first, and the others get -1. Returns null if all names differ. The hash has a secret key, so that no client can
- * choose names that collide.
+ * Resolves duplicate names. Returns, for each member position, the index of the member to write there: the last
+ * duplicate takes the position of the first, and the other positions get -1. Returns null if there are no duplicates.
+ * The hash function has a secret key, so clients cannot choose colliding names.
  */
 export function keptMembers(buf: Buffer, starts: Int32Array, hasher: HalfSipHash): Int32Array | null {
   const count = starts.length;
@@ -74,7 +79,7 @@ function hasName(buf: Buffer, earlier: number, start: number, end: number): bool
   return equalBytes(buf, earlier, buf, start, end - start);
 }
 
-/** Rewrites the members at the end of `out` as `keptMembers` has said. */
+/** Rewrites the members at the end of `out` according to `kept`, the result of `keptMembers`. */
 export function keepMembers(out: TextBuffer, starts: Int32Array, kept: Int32Array): void {
   const members = new TextBuffer(out.end - starts[0]);
   for (const member of kept) {

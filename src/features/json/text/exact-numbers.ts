@@ -1,4 +1,4 @@
-/** Numbers of documents. An integer of 64 bits is a bigint and stays exact; every other number is a double. */
+/** A number in a document. A signed 64-bit integer is a bigint and stays exact; every other number is a double. */
 import { JsonError } from '../json-error.ts';
 import type { Text } from './compact-text.ts';
 
@@ -29,7 +29,7 @@ export function numberOf(text: Text): JsonNumber {
   return INTEGER.test(digits) && digits !== '-0' ? within64Bits(BigInt(digits)) : Number(digits);
 }
 
-/** Works like `numberOf`, but a short integer is a double, which is faster to compare. */
+/** Like `numberOf`, but returns a short integer as a double, which is faster to compare. */
 export function comparableNumber(text: Text): JsonNumber {
   const short = shortInteger(text);
   return Number.isNaN(short) ? numberOf(text) : short;
@@ -67,7 +67,7 @@ export function power(a: JsonNumber, b: JsonNumber): JsonNumber {
   if (typeof a !== 'bigint' || typeof b !== 'bigint') return finite(Number(a) ** Number(b));
   if (BigInt.asUintN(32, b) !== b) throw new JsonError('ERR numeric overflow');
   if (b <= 64n || (a >= -1n && a <= 1n)) return a ** b;
-  // The exact result could have billions of bits.
+  // Compute the result modulo 2^64 by square-and-multiply, because the exact result could have billions of bits.
   let low = 1n;
   for (const bit of b.toString(2)) low = BigInt.asUintN(64, low * low * (bit === '1' ? a : 1n));
   return (1n << 64n) + low;
@@ -78,7 +78,10 @@ function finite(result: number): number {
   return result;
 }
 
-/** Returns the shortest text of a number. A double has a point or an exponent, so that it stays one. */
+/**
+ * Returns the shortest JSON text of a number. A double always gets a decimal point or an exponent, so that it is parsed
+ * back as a double.
+ */
 export function formatNumber(number: JsonNumber): string {
   if (typeof number === 'bigint') return String(number);
   if (Math.abs(number) >= 1e16) return number.toExponential().replace('+', '');

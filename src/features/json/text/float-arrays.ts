@@ -1,4 +1,4 @@
-/** The option FPHA of JSON.SET: the numbers of each array that has nothing else become numbers of one type. */
+/** The FPHA option of JSON.SET, which rounds the elements of every all-numeric array to one floating-point type. */
 import { JsonError } from '../json-error.ts';
 import type { CheckedText } from './check-text.ts';
 import { CLOSE_ARRAY, COMMA, OPEN_ARRAY, QUOTE, skipString, skipValue } from './compact-text.ts';
@@ -8,8 +8,8 @@ import { ConvertedText } from './text-buffer.ts';
 const beginsNumber = (byte: number): boolean => byte >= 45 && byte <= 57;
 
 /**
- * Returns a copy of the text with such arrays rewritten. Between its steps it yields the work that it has done. Throws
- * JsonError for a number beyond the range of the type, and what `allow` throws for the length of the result.
+ * Returns a copy of the text in which all-numeric arrays are rounded to `type`. Yields the work done after each step.
+ * Throws JsonError if a number is out of the type's range. `allow` is called with the result's length, and may throw.
  */
 export function* withFloatArrays(
   { buf, start, end, depth }: CheckedText,

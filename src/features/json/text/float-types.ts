@@ -1,20 +1,21 @@
 /**
- * The types in which Redis keeps arrays of floating-point numbers. A document is text, so here a number of such a type
- * is the shortest decimal that the type rounds to it. Only exact operations are used, so that all machines agree.
+ * A floating-point type in which Redis stores numeric arrays. Skein stores documents as text, so it represents a number
+ * of such a type by the shortest decimal that rounds to that number. Only exactly specified operations are used, so
+ * that all machines produce the same text.
  */
 import { formatNumber } from './exact-numbers.ts';
 
 export interface FloatType {
-  /** Its name in errors. */
+  /** The type's name in error messages. */
   readonly name: string;
-  /** The bits of the significand, with the leading one. */
+  /** The precision in bits, including the implicit leading bit. */
   readonly bits: number;
   /** The exponents of the smallest normal number and of the largest number. */
   readonly minExponent: number;
   readonly maxExponent: number;
 }
 
-/** The types by their words in the option FPHA. */
+/** The types, keyed by their keyword in the FPHA option. */
 export const FLOAT_TYPES = {
   fp16: { name: 'F16', bits: 11, minExponent: -14, maxExponent: 15 },
   bf16: { name: 'BF16', bits: 8, minExponent: -126, maxExponent: 127 },
@@ -26,7 +27,7 @@ export const FLOAT_TYPES = {
 export const WORK_PER_FLOAT = 128;
 
 const DOUBLE_BIAS = 1023;
-/** A double has these exactly. */
+/** The powers of ten that a double represents exactly. */
 const POWERS_OF_TEN = Array.from({ length: 23 }, (_, n) => Number(`1e${n}`));
 const scratch = new DataView(new ArrayBuffer(8));
 
@@ -56,7 +57,7 @@ export function roundTo(type: FloatType, x: number): number {
 /** Returns the text of `x`, which is a finite number of the type. A whole number keeps all its digits. */
 export function floatText(type: FloatType, x: number): string {
   if (type === FLOAT_TYPES.fp64 || Number.isSafeInteger(x)) return formatNumber(x);
-  // Arithmetic is several times faster than `toPrecision`, and serves all numbers of usual sizes.
+  // Try arithmetic first: it is several times faster than `toPrecision`, and handles all numbers of ordinary magnitude.
   if (Math.abs(x) > 1e-12 && !Number.isInteger(x)) {
     for (let places = 1; places < POWERS_OF_TEN.length; places++) {
       const short = Math.round(x * POWERS_OF_TEN[places]) / POWERS_OF_TEN[places];
@@ -69,7 +70,9 @@ export function floatText(type: FloatType, x: number): string {
   }
 }
 
-/** Returns the number that 16 bits of IEEE 754 stand for. Node.js 22 has no function for that. */
+/**
+ * Decodes an IEEE 754 half-precision number; infinities decode to NaN. Node.js 22 has no built-in function for this.
+ */
 export function halfOf(bits: number): number {
   const [exponent, fraction] = [(bits >> 10) & 31, bits & 1023];
   if (exponent === 31) return Number.NaN;
@@ -77,7 +80,7 @@ export function halfOf(bits: number): number {
   return bits >> 15 === 0 ? size : -size;
 }
 
-/** Returns the number that the upper 16 bits of a float32 stand for. */
+/** Decodes a bfloat16 number, which is the upper 16 bits of a float32. */
 export function brainFloatOf(bits: number): number {
   scratch.setUint32(0, bits << 16);
   return scratch.getFloat32(0);

@@ -1,4 +1,4 @@
-/** Lays out compact text for people, as the options of JSON.GET say. */
+/** The pretty-printing options of JSON.GET: INDENT, NEWLINE and SPACE. */
 import { CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT, QUOTE, skipString, type Text } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
@@ -8,7 +8,7 @@ export interface Layout {
   space: Buffer;
 }
 
-/** `allow` gets the length of the result before that is allocated, and may throw. */
+/** Pretty-prints compact text. `allow` is called with the result's length before it is allocated, and may throw. */
 export function formatText(text: Text, { indent, newline, space }: Layout, allow: (bytes: number) => void): Text {
   let bytes = text.end - text.start;
   eachGap(text, (_, depth) => {
@@ -28,7 +28,10 @@ export function formatText(text: Text, { indent, newline, space }: Layout, allow
   return out;
 }
 
-/** Visits each offset at which a line begins, with its depth, and the offset behind each colon, with -1. */
+/**
+ * Visits each offset where whitespace is inserted: the start of each line (with its depth), and the offset after each
+ * colon (with depth -1).
+ */
 function eachGap({ buf, start, end }: Text, visit: (at: number, depth: number) => void): void {
   for (let at = start, depth = 0; at < end; ) {
     const byte = buf[at];

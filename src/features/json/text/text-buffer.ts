@@ -5,20 +5,23 @@ import type { Text } from './compact-text.ts';
 
 const FIRST_BYTES = 256;
 
-/** Takes the bytes of a text in order. */
+/** A destination to which the bytes of a text are written in order. */
 export interface TextSink {
   raw(buf: Buffer, start: number, end: number): void;
   byte(value: number): void;
 }
 
-/** A growing buffer outside the JavaScript heap. Its bytes are buf[0, end). It throws like `newBuffer`. */
+/**
+ * A growable byte buffer outside the JavaScript heap. Its contents are buf[0, end). If an allocation fails, it throws
+ * like `newBuffer`.
+ */
 export class TextBuffer implements TextSink, Text {
   buf: Buffer;
   readonly start = 0;
   end = 0;
   private readonly allow: ((bytes: number) => void) | undefined;
 
-  /** `allow` gets the length of the text before the buffer grows for it, and may throw. */
+  /** `allow` is called with the required length before the buffer grows, and may throw. */
   constructor(capacity: number = FIRST_BYTES, allow?: (bytes: number) => void) {
     this.allow = allow;
     this.buf = newPooledBuffer(capacity);
@@ -59,7 +62,10 @@ export class TextBuffer implements TextSink, Text {
   }
 }
 
-/** The result of a conversion in steps. It counts the work of the present step, in the units of a budget. */
+/**
+ * The output buffer of an incremental conversion. It also accumulates the work of the current step, in budget work
+ * units.
+ */
 export class ConvertedText extends TextBuffer {
   private work = 0;
 
@@ -69,7 +75,7 @@ export class ConvertedText extends TextBuffer {
     return this.work >= WORK_PER_STEP;
   }
 
-  /** Returns the work of the step, and begins the next one. */
+  /** Returns the work done in the current step, and resets the counter for the next step. */
   takeWork(): number {
     const { work } = this;
     this.work = 0;

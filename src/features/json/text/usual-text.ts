@@ -1,17 +1,18 @@
 /**
- * Recognizes the usual document, as JSON.stringify writes it, in half the time of the full check (check-text.ts). It is
- * faster because it neither rewrites, nor pauses, nor explains: at anything else it gives up, and the full check
- * decides.
+ * The fast path of JSON validation. It recognizes typical compact documents, as JSON.stringify writes them, in half the
+ * time of the full validator (check-text.ts). It is faster because it does not rewrite, yield or report errors: on any
+ * other input it bails out, and the full validator decides.
  *
- * Invariant 1: the full check accepts each text that is recognized here, leaves it as it is, and finds the same depth.
- * Invariant 2: the last byte of the text is a bracket. So a number, or the byte behind a string, needs no test for the
- *              end.
+ * Invariant 1: every text accepted here is also accepted by the full validator, unchanged and with the same depth.
+ * Invariant 2: the last byte of the text is a closing bracket. Scanning a number, or reading the byte after a string,
+ * therefore needs no bounds check.
  */
 import { isUtf8 } from 'node:buffer';
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
 import { mayHaveEqualNames } from './equal-names.ts';
 
-// The loops here import no constants or helpers, because an import is loaded again at each use.
+// These constants and helpers are duplicated rather than imported, because the hot loops would reload an imported
+// binding at each use.
 const QUOTE = 34;
 const COMMA = 44;
 const COLON = 58;
@@ -21,7 +22,7 @@ const CLOSE_ARRAY = 93;
 const OPEN_OBJECT = 123;
 const CLOSE_OBJECT = 125;
 
-/** The result of each function here that gives up. */
+/** The value that the functions in this file return when they bail out. */
 const UNUSUAL = -1;
 /** The value of `firstMember` in an array. */
 const ARRAY = -1;
@@ -32,14 +33,20 @@ const MAX_NUMBER_BYTES = 200;
 /** The last four letters of `true`, `false` and `null`, as little-endian words. */
 const LETTERS = { true: 0x65757274, alse: 0x65736c61, null: 0x6c6c756e } as const;
 
-/** This stack has the `firstMember` of the arrays and objects around the present one. */
+/** The stack of saved `firstMember` values of the enclosing arrays and objects. */
 const outerFirstMembers = new Int32Array(MAX_DEPTH);
-/** This stack has a cheap hash of each name in the open objects. */
+/** A stack with a cheap hash of each member name in the open objects. */
 const marks = new Int32Array(MAX_OPEN_MEMBERS);
-/** The bits of the words that `skipRestOfString` has read. They show whether the text is ASCII. */
+/**
+ * The bitwise OR of all words that `skipRestOfString` has read. Its top bits show whether the text contains non-ASCII
+ * bytes.
+ */
 let stringBits = 0;
 
-/** Returns the depth of the compact array or object in buf[start, end), or -1. `view` shows the same bytes as `buf`. */
+/**
+ * Returns the nesting depth of the compact array or object in buf[start, end), or -1 if the full validator is needed.
+ * `view` must cover the same bytes as `buf`.
+ */
 export function usualDepth(buf: Buffer, view: DataView, start: number, end: number): number {
   if (end - start < 2 || !isOpener(buf[start]) || buf[end - 1] !== closerOf(buf[start])) return UNUSUAL;
   stringBits = 0;
@@ -92,20 +99,20 @@ const isOpener = (byte: number): boolean => (byte | 32) === OPEN_OBJECT;
 const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
 
 /**
- * Returns 0 if a word has only plain ASCII. Otherwise its lowest bit lies in the first control character, quote,
- * backslash or byte over 127.
+ * Tests four bytes at once. Returns 0 if all are plain ASCII. Otherwise the lowest set bit is in the first byte that is
+ * a control character, a quote, a backslash or above 127.
  */
 const specialBytes = (word: number): number =>
   (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101) | word) & TOP_BITS;
 const firstFlagged = (special: number): number => (31 - Math.clz32(special & -special)) >> 3;
 
-/** Skips a name of ASCII without escapes, and its colon, and notes the mark of `member`. */
+/** Skips an ASCII member name without escapes, and its colon. Stores the name's hash at index `member`. */
 function skipName(buf: Buffer, view: DataView, at: number, end: number, member: number): number {
   if (buf[at++] !== QUOTE) return UNUSUAL;
   for (let mark = 0; at + 4 <= end; at += 4) {
     const word = view.getInt32(at, true);
     const special = specialBytes(word);
-    // The bytes behind the name are no part of its mark.
+    // Mask out the bytes after the closing quote, so that they do not affect the hash.
     mark = Math.imul(mark ^ (word & (special - 1) & ~special), 0x01000193);
     if (special === 0) continue;
     marks[member] = mark;
@@ -115,7 +122,7 @@ function skipName(buf: Buffer, view: DataView, at: number, end: number, member: 
   return UNUSUAL;
 }
 
-/** Skips a string whose inside begins at `at`. */
+/** Skips a string whose content starts at `at`. */
 function skipString(buf: Buffer, view: DataView, at: number, end: number): number {
   for (; at + 4 <= end; at += 4) {
     const word = view.getInt32(at, true);
@@ -128,12 +135,10 @@ function skipString(buf: Buffer, view: DataView, at: number, end: number): numbe
   return skipRestOfString(buf, view, at, end);
 }
 
-/**
- * Works like `skipString`, but also takes characters outside ASCII, and the short escapes apart from that of the slash.
- */
+/** Like `skipString`, but also accepts non-ASCII characters and all two-character escapes except `\/`. */
 function skipRestOfString(buf: Buffer, view: DataView, at: number, end: number): number {
   while (at < end) {
-    // Near the end a word has one byte, and spaces.
+    // With fewer than four bytes left, read one byte at a time and pad the word with spaces.
     const isWhole = at + 4 <= end;
     const word = isWhole ? view.getInt32(at, true) : buf[at] | 0x20202000;
     const special = specialBytes(word) & ~word;

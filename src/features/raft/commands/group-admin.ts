@@ -1,4 +1,4 @@
-/** Commands that change or show a Raft group. They work at any member. */
+/** Commands that administer or inspect a Raft group. They work on any member. */
 
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -22,7 +22,7 @@ export function withRaft(handler: RaftHandler, otherwise = raftIsOff): SessionHa
 
 const NOT_AT_ONCE = 'ERR The group cannot be changed from a script or a transaction';
 
-/** Runs CLUSTER FORGET. It takes the id of CLUSTER NODES, or the number of INFO raft. */
+/** Runs CLUSTER FORGET. Accepts the node id shown by CLUSTER NODES or the numeric id shown by INFO raft. */
 export const forgetMember: RaftHandler = (raft, session, args, reply) => {
   const name = args.text(2);
   const member = membersOf(raft).find(({ id }) => name === nodeName(raft, id) || name === String(id));
@@ -44,8 +44,8 @@ export const describeGroup: RaftHandler = (_raft, session, args, reply) => {
 };
 
 /**
- * Writes the reply of ROLE. Only the Raft thread knows the offsets of followers, so they are -1. See memberReplication
- * for the others.
+ * Writes the reply of ROLE. Follower offsets are reported as -1, because only the Raft thread tracks them. See
+ * memberReplication for the other offsets.
  */
 export function memberRole({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const { replication: stream } = server;

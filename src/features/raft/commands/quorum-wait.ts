@@ -1,6 +1,6 @@
 /**
- * WAIT and WAITAOF with Raft: the followers count as replicas, beside the ordinary ones. A follower syncs a log entry
- * before it answers.
+ * WAIT and WAITAOF with Raft: followers count as replicas, in addition to ordinary replicas. A follower syncs a log
+ * entry before acknowledging it.
  */
 
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
@@ -12,15 +12,18 @@ import { raftClient } from '../raft-client.ts';
 import { MODE, type RegionWords, STATUS } from '../raft-memory.ts';
 
 const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
-/** A position that is never durable: the worker stays registered for news of the Raft thread. */
+/**
+ * A journal position that never becomes durable. Waiting for it keeps the worker registered for every wake-up from the
+ * Raft thread.
+ */
 const ALL_NEWS = [0, Number.POSITIVE_INFINITY];
 
-/** Counts the copies of a connection's last write. */
+/** Counts the nodes that have persisted a connection's last write. */
 class Copies {
   private readonly session: Session;
   private readonly region: RegionWords;
   private readonly term: number;
-  /** The index of a log entry that is not before the write, or Infinity until the write is committed. */
+  /** The index of a log entry at or after the write, or Infinity until the write is committed. */
   private index = Number.POSITIVE_INFINITY;
 
   constructor(session: Session) {
@@ -66,7 +69,8 @@ function waitForCopies(
 ): void {
   const copies = new Copies(session);
   const stream = session.server.replication;
-  // All writes of this connection are before this offset, or in the snapshot of a replica that comes later.
+  // All writes of this connection precede this replication offset, or are in the snapshot of a replica that connects
+  // later.
   const offset = stream.changedNow();
   const count = (): number =>
     copies.followers + (stream.isOpen ? stream.replicas.countAcked(offset, local !== null) : 0);

@@ -11,7 +11,10 @@ import type { RaftHandler } from './group-admin.ts';
 
 const MODE_NAMES = Object.keys(READ_MODE);
 
-/** Replies with the connection's read mode, and with the node and data age that a read in region 0 would have now. */
+/**
+ * Replies with the connection's read mode, the node that would now serve a read in region 0, and the staleness of that
+ * node's data.
+ */
 function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
   const { settings, uptimeMs } = session.server;
   const [region] = raft.regions;
@@ -47,8 +50,8 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
 };
 
 /**
- * Runs CLIENT TOKEN, at a node that knows the earlier writes of the connection to be committed
- * (src/features/raft/proxy).
+ * Runs CLIENT TOKEN. The proxy (src/features/raft/proxy) routes it to a node whose commit indexes cover the
+ * connection's earlier writes.
  */
 export const clientToken: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(tokenOf(openRegions(raft)));
 

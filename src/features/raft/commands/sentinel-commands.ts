@@ -1,4 +1,7 @@
-/** What clients ask a Sentinel. Each member of a Raft group answers, and the master is the leader of region 0. */
+/**
+ * The SENTINEL subcommands that clients use for discovery. Every member of a Raft group answers them, and reports the
+ * leader of region 0 as the master.
+ */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
@@ -99,7 +102,7 @@ const handOver = named((_raft, session) =>
 
 const myId: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(nodeName(raft, ownId(raft)));
 
-/** Clients tell a server from a Sentinel by this error. */
+/** Replies "unknown command" if Raft is off. Clients use this error to distinguish a server from a Sentinel. */
 const unknown: SessionHandler = (_session, args, reply) => reply.error(unknownCommandError(args));
 
 const SINCE = 'skein 0.1.0';

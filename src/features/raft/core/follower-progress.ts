@@ -1,58 +1,62 @@
-/** What a leader knows about one follower, and how much it may send to it. */
+/** The leader's replication state and flow control for one follower, like Progress in etcd's raft. */
 import Denque from 'denque';
 import { sizeOfEntry } from './raft-log.ts';
 import type { LogEntry, NodeId, Space } from './raft-types.ts';
 
 /**
- * Tracks a follower's log position and the log entries in flight. After a rejection it probes backwards for the last
- * common log entry.
+ * Tracks a follower's log position and the log entries in flight. After a rejection, probes backwards for the last
+ * matching log entry.
  */
 export class FollowerProgress {
   readonly id: NodeId;
   isVoter = false;
-  /** The index up to which the follower has stored the leader's log. */
+  /** matchIndex: the index up to which the follower has persisted the leader's log. */
   match = 0;
   /**
-   * The leader's newest broadcast when `match` last rose. An answer to a later one was made after that acknowledgement.
+   * The number of the leader's newest broadcast when `match` last increased. A response to a later broadcast was
+   * created after that acknowledgement.
    */
   matchNumber = 0;
-  /** True if it has denied log entries that it had acknowledged. The driver resets it. */
+  /** True if the follower has reported missing log entries that it had acknowledged. The driver resets this flag. */
   hasLostEntries = false;
-  /** The next log entry to send. */
+  /** nextIndex: the index of the next log entry to send. */
   next: number;
-  /** The newest broadcast that it has answered. */
+  /** The number of the newest broadcast that the follower has acknowledged. */
   number = 0;
-  /** The follower refuses votes for this many ms after it has received that broadcast. */
+  /** The follower ignores vote requests for this many ms after receiving the broadcast `number`. */
   promiseMs = Infinity;
   heardAtMs = -Infinity;
-  /** When it last reached the end that the log had shortly before. */
+  /** The last time at which the follower had caught up with a recent last index of the leader's log. */
   caughtUpAtMs = -Infinity;
   removedAtMs = Infinity;
-  /** No snapshot goes to it before this time; Infinity while one is on its way. */
+  /** No snapshot is sent to the follower before this time. Infinity while a transfer is in progress. */
   snapshotAtMs = -Infinity;
-  /** The number of snapshots that it has received since `match` last moved. */
+  /** The number of snapshots that the follower has received since `match` last increased. */
   unusedSnapshots = 0;
-  /** The number of snapshot transfers to it that have failed in a row. */
+  /** The number of consecutive failed snapshot transfers to the follower. */
   failedTransfers = 0;
-  /** The index of a log entry that it cannot apply, which keeps it from leading, or 0 while its data is sound. */
+  /**
+   * The index of a log entry that the follower cannot apply, which prevents it from becoming leader, or 0 if its data
+   * is intact.
+   */
   failedIndex = 0;
-  /** What its last answer has said of its disk. */
+  /** The disk space state from the follower's last response. */
   space: Space = 'ok';
-  /** The first and the last of the answers in a row that have said `none`. */
+  /** The times of the first and last of the consecutive responses that reported the disk space `none`. */
   noSpaceSinceMs = Infinity;
   noSpaceAtMs = -Infinity;
-  /** The snapshot that it has got last, or is getting. */
+  /** The last log index covered by the snapshot that was last sent, or is being sent, to the follower. */
   snapshotIndex = 0;
   needsMessage = false;
   /** The bytes that are sent and not yet acknowledged. */
   bytesInFlight = 0;
   newestTimestamp = 0;
-  /** A timestamp that the follower made before a broadcast that a majority has answered. */
+  /** A follower timestamp created before a broadcast that a majority has since acknowledged (see freshness.ts). */
   confirmedTimestamp = 0;
   private waitingTimestamp = 0;
   private waitingNumber = 0;
   private readonly inFlight = new Denque<{ lastIndex: number; bytes: number }>();
-  /** How far the last probe went back; 0 while log entries flow. */
+  /** How many log entries the last probe stepped back. 0 during normal replication. */
   private probeStep = 0;
   private goalIndex = 0;
   private goalUntilMs = -Infinity;
@@ -62,7 +66,7 @@ export class FollowerProgress {
     this.next = next;
   }
 
-  /** True while the leader searches for the last common log entry, with messages that carry no log entries. */
+  /** True while the leader searches for the last matching log entry with empty AppendEntries messages. */
   get isProbing(): boolean {
     return this.probeStep > 0;
   }
@@ -92,8 +96,8 @@ export class FollowerProgress {
   }
 
   /**
-   * Moves `next` back after a rejection, in steps that double. It tries the base of the log before it settles for a
-   * snapshot.
+   * Decreases `next` after a rejection, doubling the step each time. Probes the log's base index before falling back to
+   * a snapshot.
    */
   rejected(index: number, lastPossible: number, baseIndex: number): void {
     const isOutdated = index <= this.match || (this.isProbing && index !== this.next - 1);
@@ -107,8 +111,8 @@ export class FollowerProgress {
   }
 
   /**
-   * Forgets what the follower has acknowledged, because its disk is an old copy. It has caught up when it reaches
-   * `lastIndex`.
+   * Resets the match index because the follower's disk was restored from an old copy. The follower counts as caught up
+   * when it reaches `lastIndex`.
    */
   forgetMatch(lastIndex: number): void {
     this.hasLostEntries = true;
@@ -124,7 +128,10 @@ export class FollowerProgress {
     this.goalUntilMs = nowMs + allowedMs;
   }
 
-  /** Advances the timestamps when the broadcast `number` begins. One timestamp at a time waits for its confirmation. */
+  /**
+   * Advances the freshness timestamps at the start of the broadcast `number`. Only one timestamp at a time awaits
+   * confirmation by a majority.
+   */
   advanceTimestamps(number: number, confirmed: number): void {
     if (this.waitingNumber > confirmed) return;
     this.confirmedTimestamp = this.waitingTimestamp;

@@ -1,16 +1,20 @@
 /**
- * How old a follower's data is, without a common clock. The follower timestamps its answers with its own time. The
- * leader returns a timestamp after a majority has confirmed it as leader, together with its commit index.
+ * Measures the staleness of a follower's data without synchronized clocks. The follower puts a timestamp of its own
+ * clock into its responses. After a majority has confirmed its leadership, the leader echoes the timestamp together
+ * with its commit index.
  */
 const MAX_WAITING = 64;
 
 import Denque from 'denque';
 
-/** Takes and returns times in ms of the follower's clock. `at` returns -Infinity while the age is unknown. */
+/**
+ * Tracks a follower's echoed timestamps. All times are in ms of the follower's clock. `at` returns -Infinity while the
+ * staleness is unknown.
+ */
 export class Freshness {
   /**
-   * The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of
-   * range.
+   * The first timestamp is random, so that a timestamp from before a restart, when the clock had a different origin,
+   * falls outside the valid range.
    */
   private readonly firstTimestamp: number;
   private readonly startMs: number;
@@ -35,14 +39,14 @@ export class Freshness {
     this.waiting.push({ atMs: this.startMs + (timestamp - this.firstTimestamp), committed });
   }
 
-  /** Returns a time such that the log entries up to `applied` hold all that was committed before it. */
+  /** Returns a time such that the log entries up to `applied` include everything committed before that time. */
   at(applied: number): number {
     while (this.waiting.length > 0 && this.waiting.peekFront()!.committed <= applied)
       this.freshAtMs = this.waiting.shift()!.atMs;
     return this.freshAtMs;
   }
 
-  /** Forgets the freshness, because the data goes back to a snapshot. */
+  /** Resets the freshness to unknown, because the data is about to be reloaded from a snapshot. */
   forget(): void {
     this.freshAtMs = -Infinity;
   }

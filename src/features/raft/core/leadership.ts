@@ -1,4 +1,7 @@
-/** One term as leader: replication, commit, confirmations and the lease. Nothing of it outlives the term. */
+/**
+ * The leader's state for one term: log replication, commit index, read confirmation and the lease. All of it is
+ * discarded when the term ends. A *broadcast* is a numbered round of AppendEntries to all followers.
+ */
 import Denque from 'denque';
 import { FollowerProgress } from './follower-progress.ts';
 import { encodeMembers, hasMajority, isVoter, memberOf } from './members.ts';
@@ -15,27 +18,35 @@ import {
 } from './raft-types.ts';
 
 const NO_ENTRIES: readonly LogEntry[] = [];
-/** A follower may have this many full messages unacknowledged. */
+/** The flow-control window: a follower may have this many full-sized messages unacknowledged. */
 const WINDOW_MESSAGES = 8;
-/** A follower with a shorter election timeout gets at least this many heartbeats within it. */
+/**
+ * A follower whose election timeout is shorter than the leader's receives at least this many heartbeats per timeout.
+ */
 const MIN_HEARTBEATS = 4;
-/** The max pause between two snapshots for one follower, in election timeouts. */
+/** The maximum backoff between two snapshot transfers to one follower, in election timeouts. */
 const MAX_SNAPSHOT_PAUSE = 16;
-/** A follower without space has this many election timeouts to help itself before it gets a snapshot. */
+/**
+ * A follower without disk space gets this many election timeouts to free space itself before the leader sends it a
+ * snapshot.
+ */
 const SELF_HELP_ELECTIONS = 3;
 
 /**
- * The leader's side of Raft for one term. It proposes a no-op log entry when it is created, and puts its messages into
- * the core's outbox.
+ * The leader's side of Raft for one term. Proposes a no-op log entry on construction, and appends its messages to the
+ * core's outbox.
  */
 export class Leadership {
   readonly term: number;
   readonly electedAtMs: number;
   followers: FollowerProgress[] = [];
-  /** The newest broadcast that a majority has answered, and when it was sent. */
+  /** The number of the newest broadcast that a majority has acknowledged, and the time at which it was sent. */
   confirmed = 0;
   confirmedAtMs = -Infinity;
-  /** A follower that has asked to lead. The driver decides, and resets it. */
+  /**
+   * A follower that has requested a leadership transfer, or NOBODY. The driver decides on the request and resets this
+   * field.
+   */
   applicant = NOBODY;
   private readonly options: CoreOptions;
   private readonly log: RaftLog;
@@ -47,7 +58,9 @@ export class Leadership {
   private wantsBroadcast = false;
   private heartbeatAtMs = 0;
   private announcedCommit = 0;
-  /** The shortest promise among those who have answered the broadcast `confirmed`. */
+  /**
+   * The shortest vote-refusal period (`promiseMs`) among the voters that have acknowledged the broadcast `confirmed`.
+   */
   private promiseMs = 0;
   private hasLease = true;
   private votes = false;
@@ -63,14 +76,17 @@ export class Leadership {
     this.noopIndex = this.propose('noop', NO_BYTES);
   }
 
-  /** True after a commit in this term. Only that tells a leader what earlier leaders have committed. */
+  /**
+   * True once a log entry of this term is committed. Only then does the leader's commit index cover everything that
+   * earlier leaders committed (Raft paper, section 8).
+   */
   get knowsCommit(): boolean {
     return this.log.committed >= this.noopIndex;
   }
 
   /**
-   * The end of the lease. A majority refuses votes for `promiseMs` on its clocks, which may run fast while this one
-   * runs slow.
+   * The time at which the leader lease expires. A majority ignores vote requests for `promiseMs` by its own clocks; the
+   * lease is shortened because those clocks may run fast while this node's clock runs slow.
    */
   get leaseUntilMs(): number {
     if (!this.hasLease || !this.knowsCommit) return -Infinity;
@@ -102,10 +118,10 @@ export class Leadership {
     return !hasMajority(this.log.members, (id) => (this.follower(id)?.heardAtMs ?? nowMs) > sinceMs);
   }
 
-  /** Returns true if some voter lacks disk space, and the reachable voters that have some are no majority. */
+  /** Returns true if some voter lacks disk space and the reachable voters with free space do not form a majority. */
   isGroupFull(hasOwnSpace: boolean, nowMs: number): boolean {
     if (hasOwnSpace && !this.followers.some(isFullVoter)) return false;
-    // A new leader has not heard all followers yet.
+    // A new leader has not received a response from every follower yet, so it assumes that they are reachable.
     const isNew = nowMs - this.electedAtMs < this.options.timing.electionMs;
     return !hasMajority(this.log.members, (id) =>
       id === this.options.id
@@ -115,21 +131,24 @@ export class Leadership {
   }
 
   /**
-   * Returns true if the follower has no space for the log that it lacks. A snapshot may still fit, because keys may
-   * have been deleted since.
+   * Returns true if the follower has no disk space for its missing log entries. A snapshot may still fit, because keys
+   * may have been deleted since.
    */
   isOutOfSpace({ noSpaceSinceMs, noSpaceAtMs }: FollowerProgress, nowMs: number): boolean {
     const { electionMs } = this.options.timing;
     return nowMs - noSpaceSinceMs > SELF_HELP_ELECTIONS * electionMs && nowMs - noSpaceAtMs < electionMs;
   }
 
-  /** Returns true if the node is a voter that is reachable and has its data. */
+  /** Returns true if the node is a reachable voter whose data is intact. */
   canTakeOver(id: NodeId, nowMs: number): boolean {
     const follower = this.follower(id);
     return follower?.isVoter === true && follower.failedIndex === 0 && this.isReachable(id, nowMs);
   }
 
-  /** Returns the highest log entry that a reachable member cannot apply, or 0. The next snapshot must cover it. */
+  /**
+   * Returns the highest index of a log entry that a reachable member cannot apply, or 0. The next snapshot must cover
+   * that index.
+   */
   highestFailedIndex(nowMs: number): number {
     let highest = 0;
     for (const { id, failedIndex, removedAtMs } of this.followers)
@@ -138,8 +157,8 @@ export class Leadership {
   }
 
   /**
-   * Returns the voter with the longest log among those that can take over, or NOBODY. Voters with disk space come
-   * first.
+   * Returns the best target for a leadership transfer, or NOBODY. Prefers voters with free disk space, and among them
+   * the highest match index.
    */
   bestSuccessor(nowMs: number): NodeId {
     const able = this.followers.filter(({ id }) => this.canTakeOver(id, nowMs));
@@ -162,8 +181,8 @@ export class Leadership {
   }
 
   /**
-   * Proposes new members, and returns the log entry's index. They must differ from the present ones in one node, so
-   * that all majorities overlap.
+   * Proposes a new membership, and returns the log entry's index. It may differ from the current membership in only one
+   * node, so that all majorities overlap (single-server change, dissertation, section 4.1).
    */
   changeMembers(members: Members, nowMs: number): number {
     if (!this.mayChangeMembers) throw new Error('The members cannot change yet');
@@ -172,24 +191,30 @@ export class Leadership {
     return index;
   }
 
-  /** Requests a broadcast. Returns the number that `confirmed` must reach for the reads that have run by now. */
+  /**
+   * Requests a broadcast to confirm leadership, as in ReadIndex. Returns the broadcast number that `confirmed` must
+   * reach to confirm the reads executed so far.
+   */
   confirmReads(): number {
     this.wantsBroadcast = true;
     return this.number + 1;
   }
 
-  /** Tells a voter to take over. Returns false if it lacks its data or a part of the log. */
+  /**
+   * Sends TimeoutNow to transfer leadership to a voter. Returns false if the target is not a voter, has discarded its
+   * data, or lacks part of the log.
+   */
   transferTo(to: NodeId): boolean {
     const follower = this.follower(to);
     if (!follower?.isVoter || follower.failedIndex > 0 || follower.match < this.log.lastIndex) return false;
-    this.hasLease = false; // for the rest of the term: the message may arrive at any later time
+    this.hasLease = false; // for the rest of the term, because TimeoutNow may arrive at any later time
     this.outbox.push({ kind: 'timeoutNow', from: this.options.id, to, term: this.term });
     return true;
   }
 
   /**
-   * Returns a follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls
-   * `snapshotEnded`.
+   * Returns a follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver must send the snapshot and
+   * then call `snapshotEnded`.
    */
   takeSnapshotReceiver(snapshotIndex: number, nowMs: number): NodeId {
     for (const follower of this.followers) {
@@ -206,8 +231,8 @@ export class Leadership {
   }
 
   /**
-   * Notes the end of a transfer. The pause before the next one doubles, because a busy follower installs late and a
-   * full disk fails again.
+   * Records the end of a snapshot transfer. The delay before the next transfer doubles each time, because a busy
+   * follower installs the snapshot late and a full disk would fail again.
    */
   snapshotEnded(to: NodeId, hasArrived: boolean, nowMs: number): void {
     const follower = this.follower(to);
@@ -219,8 +244,8 @@ export class Leadership {
   }
 
   /**
-   * Requests a broadcast if one is due. A commit travels with the next log entry, and gets its own message only if none
-   * has come by the tick.
+   * Requests a broadcast if a heartbeat is due or the commit index has advanced. A new commit index is piggybacked on
+   * the next log entry, and gets its own message only if no log entry was sent before this tick.
    */
   tick(nowMs: number): void {
     if (nowMs >= this.heartbeatAtMs || this.announcedCommit < this.log.committed) this.wantsBroadcast = true;
@@ -251,11 +276,12 @@ export class Leadership {
 
   advanceCommit(): void {
     const index = this.reachedByMajority(this.log.stored, matchOf);
-    // A log entry of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper).
+    // Commit only a log entry of the current term: an entry of an older term can be overwritten even after a majority
+    // has stored it (Raft paper, figure 8).
     if (this.log.termAt(index) === this.term) this.log.commit(index);
   }
 
-  /** Puts all that is due into the outbox. */
+  /** Appends all pending AppendEntries messages to the outbox. */
   flush(nowMs: number): void {
     if (this.wantsBroadcast) this.beginBroadcast(nowMs);
     const { messageBytes } = this.options;
@@ -273,10 +299,7 @@ export class Leadership {
     return !follower.isProbing && follower.next > this.log.baseIndex && follower.next <= this.log.lastIndex;
   }
 
-  /**
-   * Returns the time between heartbeats. A follower with a shorter election timeout than the leader's needs them more
-   * often.
-   */
+  /** Returns the heartbeat interval. It is shortened if a follower has a shorter election timeout than the leader. */
   private heartbeatMs(): number {
     const { electionMs, heartbeatMs } = this.options.timing;
     let ms = heartbeatMs;
@@ -299,7 +322,7 @@ export class Leadership {
   }
 
   private sendAppend(follower: FollowerProgress, entries: readonly LogEntry[]): void {
-    // A follower that waits for a snapshot gets heartbeats that fit every log.
+    // A follower that is waiting for a snapshot gets heartbeats with previous index 0, which match any log.
     const previousIndex = follower.next > this.log.baseIndex ? follower.next - 1 : 0;
     follower.needsMessage = false;
     this.outbox.push({
@@ -326,7 +349,8 @@ export class Leadership {
   }
 
   /**
-   * Returns the highest value that a majority of the voters has reached. Groups are small, so counting beats sorting.
+   * Returns the highest value that a majority of the voters has reached. Groups are small, so counting is faster than
+   * sorting.
    */
   private reachedByMajority(own: number, read: (follower: FollowerProgress) => number): number {
     let best = 0;
@@ -341,8 +365,8 @@ export class Leadership {
   }
 
   /**
-   * Updates the followers from the log's members. A removed node stays a follower for a short time, so that it learns
-   * of its removal.
+   * Updates the follower list from the log's membership. A removed node remains a follower for a short time, so that it
+   * learns of its removal.
    */
   private trackMembers(nowMs: number): void {
     const { members, lastIndex } = this.log;
@@ -354,7 +378,8 @@ export class Leadership {
     }
     this.majority = (members.nodes.filter((node) => node.isVoter).length >> 1) + 1;
     this.votes = isVoter(members, this.options.id);
-    // The last remaining voter would elect itself without waiting.
+    // A leader that is no longer a voter gives up its lease: a single remaining voter would elect itself without
+    // waiting.
     if (!this.votes) this.hasLease = false;
   }
 }

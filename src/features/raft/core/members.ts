@@ -1,4 +1,4 @@
-/** Questions about the members of a group, and their form in the log. */
+/** Queries on the membership (the cluster configuration of the Raft paper), and its encoding in the log. */
 import type { Member, Members, NodeId } from './raft-types.ts';
 
 export const NO_MEMBERS: Members = { nodes: [] };
@@ -24,7 +24,7 @@ export function hasMajority(members: Members, agrees: (id: NodeId) => boolean): 
   return voters.filter(agrees).length * 2 > voters.length;
 }
 
-/** Returns a copy with `member` added, or in place of the one with its id. */
+/** Returns a copy in which `member` is added, or replaces the member with the same id. */
 export function withMember(members: Members, member: Member): Members {
   const at = members.nodes.findIndex((node) => node.id === member.id);
   return { ...members, nodes: at < 0 ? [...members.nodes, member] : members.nodes.with(at, member) };

@@ -1,7 +1,7 @@
 /**
- * Raft without clock, socket or disk: terms, elections, and the follower's side of replication. `Leadership` is the
- * leader's side. The driver feeds it, stores `vote` and the log, calls `flush`, and sends the outbox, but only after
- * `vote` is on stable storage.
+ * The Raft algorithm without I/O or clock access: terms, elections, and the follower's side of log replication.
+ * `Leadership` implements the leader's side. The driver passes in events, persists `vote` and the log, calls `flush`,
+ * and sends the outbox, but only after `vote` is on stable storage.
  */
 import { Freshness } from './freshness.ts';
 import { Leadership } from './leadership.ts';
@@ -24,12 +24,15 @@ import {
   type VoteRequest,
 } from './raft-types.ts';
 
-/** A node without data lets this many candidates fail for their shorter logs before it passes on its own. */
+/**
+ * A node that has discarded its data campaigns only after it has rejected this many vote requests with less up-to-date
+ * logs. It then wins only to replicate its longer log.
+ */
 const MIN_REJECTED_CANDIDATES = 3;
 
 /**
- * One node's state in one Raft group. Events come in as calls with the current time, and messages go out through
- * `outbox`.
+ * One node's state in one Raft group. Events are method calls that carry the current time; outgoing messages are
+ * appended to `outbox`.
  */
 export class RaftCore {
   readonly id: NodeId;
@@ -43,35 +46,42 @@ export class RaftCore {
   /** The current term and vote. A change creates a new object. */
   vote: Vote;
   /**
-   * Without a working disk a node takes no log entries, gives no answers and does not vote. It still learns who leads.
+   * False while the disk is not working. The node then accepts no log entries, acknowledges nothing and does not vote,
+   * but still tracks the current leader.
    */
   canStore = true;
   /**
-   * What the answers say of the disk. With `none`, a node that cannot store says so to the leader, and takes its
-   * snapshot.
+   * The disk space state reported in responses. With `none`, a node that cannot store log entries reports this to the
+   * leader and still accepts a snapshot.
    */
   space: Space = 'ok';
-  /** The driver may keep a node from standing for election. */
+  /** The driver sets this to false to prevent the node from campaigning. */
   mayCampaign = true;
-  /** True while the data is loading. The node could not serve, so it starts no election by itself. */
+  /**
+   * True while the state machine is loading. The node could not serve commands, so it does not start an election on a
+   * timeout.
+   */
   isLoading = false;
   /**
-   * The committed log entry that the data cannot apply, or 0. The node goes on storing and voting, and waits for a
-   * snapshot that covers it.
+   * The index of a committed log entry that the state machine cannot apply, or 0. The node keeps storing log entries
+   * and voting while it waits for a snapshot that covers this index.
    */
   failedIndex = 0;
   private readonly options: CoreOptions;
   private readonly granted = new Set<NodeId>();
   private electionAtMs = 0;
-  /** The node refuses votes, and does not campaign, before this time. */
+  /** The node ignores vote requests, and does not campaign, before this time. */
   private promisedUntilMs: number;
-  /** The length of its newest promise. */
+  /** The length in ms of the most recent period for which the node promised to ignore vote requests. */
   private promiseMs: number;
-  /** The index up to which the log is known to be that of this term's leader. */
+  /** The index up to which the log is known to match the log of this term's leader. */
   private verified = 0;
   private seenNumber = 0;
   private owesAnswer = false;
-  /** Counts the requests for votes with a shorter log than this one, since the node last followed or campaigned. */
+  /**
+   * The number of vote requests with a less up-to-date log received since the node last followed a leader or
+   * campaigned.
+   */
   private rejectedCandidates = 0;
 
   constructor(options: CoreOptions, vote: Vote, log: RaftLog, nowMs: number) {
@@ -81,7 +91,7 @@ export class RaftCore {
     this.vote = vote.term >= log.lastTerm ? vote : { term: log.lastTerm, votedFor: NOBODY };
     this.freshness = new Freshness(nowMs, options.random());
     this.promiseMs = options.timing.electionMs;
-    // A lease may rest on an answer from before the restart.
+    // Ignore vote requests after a restart, because a leader's lease may depend on a response sent before the restart.
     this.promisedUntilMs = nowMs + options.timing.storedPromiseMs;
     this.resetElectionTimer(nowMs);
     if (hasMajority(log.members, (id) => id === this.id)) this.electionAtMs = nowMs;
@@ -92,8 +102,8 @@ export class RaftCore {
   }
 
   /**
-   * Prepares a group that a split has just created: no lease rests on this node, and the node that goes first need not
-   * wait for a timeout.
+   * Initializes a group that a split has just created. No lease depends on this node yet, so it may vote immediately.
+   * With `goesFirst`, the node campaigns without waiting for a full election timeout.
    */
   beginNewGroup(goesFirst: boolean, nowMs: number): void {
     this.promisedUntilMs = -Infinity;
@@ -112,7 +122,10 @@ export class RaftCore {
     else leadership.tick(nowMs);
   }
 
-  /** Ticks a leader without data. It only replicates its log, until a voter with data can take over. */
+  /**
+   * Ticks a leader that has discarded its data. Such a leader only replicates its log until it can transfer leadership
+   * to a voter with intact data.
+   */
   private passOnLeadership(leadership: Leadership, nowMs: number): void {
     const successor = leadership.bestSuccessor(nowMs);
     const isHopeless = successor === NOBODY && nowMs - leadership.electedAtMs > this.options.timing.electionMs;
@@ -125,7 +138,7 @@ export class RaftCore {
     if (message.kind === 'vote') return this.onVoteRequest(message, nowMs);
     if (message.kind === 'voted') return this.onVoteAnswer(message, nowMs);
     if (message.term < this.term) {
-      // This tells an old leader the new term.
+      // Respond so that a stale leader learns the new term.
       if (message.kind === 'append') this.answer(message.from, 0, 0, nowMs);
       return;
     }
@@ -144,8 +157,8 @@ export class RaftCore {
   }
 
   /**
-   * Notes that the log up to `last` has reached stable storage. The write does not count if its log entries were
-   * dropped meanwhile.
+   * Records that the log up to `last` has reached stable storage. Ignored if those log entries were truncated in the
+   * meantime.
    */
   stored(last: LogPosition): void {
     if (!this.log.has(last)) return;
@@ -155,15 +168,16 @@ export class RaftCore {
   }
 
   /**
-   * Returns true if the offered snapshot is needed. Then the driver replaces its snapshot and its log, and calls
-   * `installed`.
+   * Handles InstallSnapshot, and returns true if the offered snapshot is needed. The driver must then replace its
+   * snapshot and log, and call `installed`.
    */
   needsSnapshot({ from, to, term, head }: SnapshotOffer, nowMs: number): boolean {
     if (to !== this.id || term < this.term) return false;
     this.observeTerm(term, nowMs);
     this.follow(from, nowMs);
     this.owesAnswer = true;
-    // The log entries after the snapshot may be acknowledged, so they must stay.
+    // If the log already contains the snapshot's last entry, only advance the commit index: later log entries may have
+    // been acknowledged and must be kept.
     if (this.log.has(head)) this.log.commit(head.index);
     return (this.canStore || this.space === 'none') && head.index > this.log.committed;
   }
@@ -173,13 +187,13 @@ export class RaftCore {
   }
 
   /**
-   * Forgets the log entries that are neither stored nor committed, as a restart would. This node has acknowledged none
-   * of them.
+   * Discards the log entries that are neither persisted nor committed, as a restart would. This node has not
+   * acknowledged any of them.
    */
   dropUnstored(nowMs: number): void {
     const index = Math.max(this.log.stored, this.log.committed);
     if (index >= this.log.lastIndex) return;
-    // A candidate has asked for votes with the longer log, so it must not win.
+    // Step down: a candidate has requested votes based on the longer log, so it must not win that election.
     this.stepDown(nowMs);
     this.log.dropAfter(index);
     this.verified = Math.min(this.verified, index);
@@ -190,7 +204,7 @@ export class RaftCore {
     this.outbox.push({ kind: 'transfer', from: this.id, to: this.leader, term: this.term });
   }
 
-  /** Puts all that is due into the outbox. One message covers all events since the last call. */
+  /** Appends all pending messages to the outbox. One response covers all events since the last call. */
   flush(nowMs: number): void {
     if (this.leadership) this.leadership.flush(nowMs);
     else if (this.owesAnswer && this.leader !== NOBODY) {
@@ -214,8 +228,8 @@ export class RaftCore {
 
   private onElectionTimeout(nowMs: number): void {
     this.leader = NOBODY;
-    // Without data the node cannot serve. But if its longer log keeps every node with data from winning, only it can
-    // hand that log out.
+    // A node without data cannot serve commands, so it normally does not campaign. But if its longer log prevents every
+    // node with data from winning, it must win in order to replicate that log.
     if (this.failedIndex > 0 ? this.rejectedCandidates < MIN_REJECTED_CANDIDATES : this.isLoading) {
       if (this.failedIndex > 0) this.role = 'follower';
       return;
@@ -237,8 +251,8 @@ export class RaftCore {
   }
 
   /**
-   * Returns true if this node may campaign. That includes a voter whose removal is not committed: it may have the only
-   * log that can win.
+   * Returns true if this node may campaign. This includes a voter whose removal is not committed yet, because it may
+   * have the only log that can win (dissertation, section 4.2.2).
    */
   private isElectable(): boolean {
     const { log, id } = this;
@@ -247,7 +261,10 @@ export class RaftCore {
     return log.membersIndex > log.committed && isVoter(log.membersAt(log.membersIndex - 1), id);
   }
 
-  /** Asks the voters for their votes. A pre-vote changes no term, so a node that cannot win disturbs nobody. */
+  /**
+   * Sends RequestVote to all other voters. A PreVote does not increment the term, so a node that cannot win does not
+   * disrupt the group (dissertation, section 9.6).
+   */
   private campaign(role: 'precandidate' | 'candidate', isTransfer: boolean, nowMs: number): void {
     const term = this.term + 1;
     const isPreVote = role === 'precandidate';
@@ -285,8 +302,8 @@ export class RaftCore {
   }
 
   /**
-   * Returns true while this node refuses votes because it leads or has just heard a leader. Leases rest on this
-   * promise.
+   * Returns true while this node ignores vote requests because it is the leader or has recently received a message from
+   * a leader. Leader leases depend on this promise.
    */
   private backsLeader(nowMs: number): boolean {
     return this.role === 'leader' || nowMs < this.promisedUntilMs;

@@ -1,6 +1,6 @@
 /**
- * The log as the core sees it. Memory holds the newest log entries, and of the others only where terms and members
- * change.
+ * The core's view of the log. The newest log entries are kept in memory; for older log entries, only the indexes at
+ * which the term or the membership changes are kept.
  */
 import { decodeMembers, NO_MEMBERS } from './members.ts';
 import type { LogEntry, LogPosition, Members, SnapshotHead } from './raft-types.ts';
@@ -11,17 +11,17 @@ export interface StoredEntries {
 
 export const NO_TERM = -1;
 export const NO_BYTES = new Uint8Array(0);
-/** What a log entry costs besides its bytes, so that limits in bytes also bound the number of log entries. */
+/** A fixed overhead added to each log entry's size, so that byte limits also bound the number of log entries. */
 const ENTRY_OVERHEAD = 64;
 
-/** Returns the size that a log entry counts for in limits: its bytes and a fixed overhead. */
+/** Returns the size of a log entry for the purpose of limits: its payload plus a fixed overhead. */
 export function sizeOfEntry(entry: LogEntry): number {
   return entry.bytes.length + ENTRY_OVERHEAD;
 }
 
 /**
- * Tracks the indexes, terms and members of a log. It caches the newest log entries, reads older ones from `storage`,
- * and never writes there.
+ * Tracks the indexes, terms and memberships of a log. Caches the newest log entries and reads older ones from
+ * `storage`, but never writes to `storage`.
  */
 export class RaftLog {
   lastIndex = 0;
@@ -30,10 +30,10 @@ export class RaftLog {
   committed = 0;
   recentBytes = 0;
   private readonly storage: StoredEntries;
-  /** Where each term begins. The first entry is the base: the position before the oldest log entry. */
+  /** The first index of each term. Element 0 is the base: the position just before the oldest log entry. */
   private terms: LogPosition[] = [{ index: 0, term: 0 }];
   private memberships = [{ index: 0, members: NO_MEMBERS }];
-  /** The end of the log, with all log entries that are not stored. */
+  /** The in-memory tail of the log. It includes all log entries that are not persisted yet. */
   private recent: LogEntry[] = [];
 
   constructor(storage: StoredEntries) {
@@ -48,7 +48,7 @@ export class RaftLog {
     return this.terms[this.terms.length - 1].term;
   }
 
-  /** The newest members. A change of the members counts as soon as it is in the log. */
+  /** The latest membership. A membership change takes effect as soon as it is appended, before it commits. */
   get members(): Members {
     return this.memberships[this.memberships.length - 1].members;
   }
@@ -71,7 +71,10 @@ export class RaftLog {
     return this.termAt(position.index) === position.term;
   }
 
-  /** Returns log entries from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
+  /**
+   * Returns log entries from `first` to at most `last`. Returns at least one log entry, and stops once their total size
+   * reaches `maxBytes`.
+   */
   read(first: number, last: number, maxBytes: number): LogEntry[] {
     const firstRecent = this.lastIndex - this.recent.length + 1;
     if (first < firstRecent) return this.storage.read(first, Math.min(last, firstRecent - 1), maxBytes);
@@ -86,7 +89,7 @@ export class RaftLog {
     this.recentBytes += sizeOfEntry(entry);
   }
 
-  /** Adds the next log entry that the storage has, at the start. */
+  /** Registers the next already persisted log entry during startup. */
   restore(entry: LogEntry): void {
     this.extend(entry);
     this.stored = entry.index;
@@ -107,7 +110,8 @@ export class RaftLog {
   }
 
   /**
-   * Restarts the log from a snapshot. At the start `base` may lie before it, if the storage has kept older log entries.
+   * Resets the log to a snapshot. At startup, `base` may precede the snapshot if the storage has kept older log
+   * entries.
    */
   reset(head: SnapshotHead, base: LogPosition = head): void {
     this.terms = [{ index: base.index, term: base.term }];
@@ -118,14 +122,17 @@ export class RaftLog {
     this.committed = head.index;
   }
 
-  /** Notes that the storage has dropped the log entries up to `index`. */
+  /** Records that log compaction has discarded the log entries up to `index`. */
   compact(index: number): void {
     if (index <= this.baseIndex) return;
     this.terms = [{ index, term: this.termAt(index) }, ...this.terms.filter((start) => start.index > index)];
     while (this.memberships.length > 1 && this.memberships[1].index <= index) this.memberships.shift();
   }
 
-  /** Frees stored log entries: those up to `usedIndex`, and others while memory holds more than `maxBytes`. */
+  /**
+   * Evicts persisted log entries from the cache: all up to `usedIndex`, and later ones while the cache exceeds
+   * `maxBytes`.
+   */
   release(usedIndex: number, maxBytes: number): void {
     let count = 0;
     for (const entry of this.recent) {

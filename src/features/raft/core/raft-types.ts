@@ -1,4 +1,4 @@
-/** What nodes store, and what they send to each other. */
+/** The persistent state and the messages of Raft. */
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 
 /** Node ids begin at 1, and are never reused. */
@@ -16,31 +16,34 @@ export interface NodeAddress {
 
 export interface Member extends NodeAddress {
   readonly id: NodeId;
-  /** A learner gets the log, but counts for no majority. */
+  /** False for a learner, which receives the log but does not count towards any majority. */
   readonly isVoter: boolean;
 }
 
-/** Users, each with its name and its rules as in ACL LIST. Both are byte strings, and passwords are hashed. */
+/** ACL users as pairs of name and rules, in the format of ACL LIST. Both are byte strings, and passwords are hashed. */
 export type UserLines = readonly (readonly [name: string, text: string])[];
 
 export interface GroupUsers {
-  /** Counts the changes, from 1. */
+  /** Starts at 1 and increases with each change. */
   readonly revision: number;
   readonly lines: UserLines;
-  /** The rules and users that revisions have ended, the oldest first (../users/former-users.ts). */
+  /**
+   * Digests of replaced rules and deleted users, each with the revision that removed it, oldest first
+   * (../users/former-users.ts).
+   */
   readonly former?: readonly (readonly [digest: string, revision: number])[];
 }
 
-/** The members of a group, as plain data that JSON keeps. A change creates a new object. */
+/** The membership of a group, as JSON-serializable data. Immutable: a change creates a new object. */
 export interface Members {
   readonly nodes: readonly Member[];
-  /** What all members understand (../group-version.ts). It counts in region 0 only. */
+  /** The group version that all members support (../group-version.ts). Only the value in region 0 is used. */
   readonly version?: number;
-  /** The users of the group (../users). They count in region 0 only. */
+  /** The ACL users of the group (../users). Only the value in region 0 is used. */
   readonly users?: GroupUsers;
 }
 
-/** Files and messages name a kind by its position here. */
+/** Files and messages encode an entry kind as its index in this array. */
 export const ENTRY_KINDS = ['data', 'noop', 'members', 'split'] as const;
 export type EntryKind = (typeof ENTRY_KINDS)[number];
 
@@ -52,7 +55,7 @@ export interface LogPosition {
 /** One entry of the log. Indexes begin at 1. */
 export interface LogEntry extends LogPosition {
   readonly kind: EntryKind;
-  /** The driver keeps these bytes, so they must not lie in a buffer that is reused. */
+  /** The payload. The driver retains it, so it must not be part of a reused buffer. */
   readonly bytes: Uint8Array;
 }
 
@@ -61,7 +64,10 @@ export interface Vote {
   readonly votedFor: NodeId;
 }
 
-/** Describes the data after the log entry at `index`. It is plain data that JSON keeps. */
+/**
+ * Snapshot metadata: the last included log index and term, and the membership and shards at that index.
+ * JSON-serializable.
+ */
 export interface SnapshotHead extends LogPosition {
   readonly members: Members;
   readonly shards: ShardRange;
@@ -74,49 +80,54 @@ interface Envelope {
   readonly term: number;
 }
 
-/** A pre-vote names the term that its sender would begin. */
+/** RequestVote. In a PreVote, `term` is the term that the sender would start. */
 export interface VoteRequest extends Envelope {
   readonly kind: 'vote';
   readonly isPreVote: boolean;
-  /** True if the leader asked for this election, and gave up its lease. */
+  /** True if the election is part of a leadership transfer, for which the leader has given up its lease. */
   readonly isTransfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 
+/** The response to RequestVote. */
 export interface VoteAnswer extends Envelope {
   readonly kind: 'voted';
   readonly isPreVote: boolean;
   readonly isGranted: boolean;
 }
 
-/** Carries log entries to a follower. Without log entries it is a heartbeat. */
+/** AppendEntries: replicates log entries to a follower. Without log entries it is a heartbeat. */
 export interface Append extends Envelope {
   readonly kind: 'append';
   readonly previousIndex: number;
   readonly previousTerm: number;
   readonly entries: readonly LogEntry[];
   readonly committed: number;
-  /** Counts the leader's broadcasts in this term. */
+  /** The sequence number of the leader's broadcast (round of AppendEntries) in this term, starting at 1. */
   readonly number: number;
-  /** A timestamp of the addressee, or 0. `committed` covers all that was committed when the addressee made it. */
+  /**
+   * An echoed timestamp of the receiver's clock, or 0. `committed` covers everything that was committed when the
+   * receiver created the timestamp.
+   */
   readonly timestamp: number;
 }
 
 /**
- * The disk space of a node. With `low` it stores log entries in its reserve, and with `none` it cannot. Messages name a
- * value by its position here.
+ * The disk space state of a node. With `low` it stores log entries in its reserve; with `none` it cannot store them.
+ * Messages encode a value as its index in this array.
  */
 export const SPACES = ['ok', 'low', 'none'] as const;
 export type Space = (typeof SPACES)[number];
 
+/** The response to AppendEntries. */
 export interface AppendAnswer extends Envelope {
   readonly kind: 'appended';
   /** The `previousIndex` that did not match, or 0. */
   readonly rejected: number;
   /**
-   * The index up to which the log is the leader's and on stable storage. With `rejected`, it is the last index that can
-   * match.
+   * The index up to which the sender's log matches the leader's and is on stable storage. In a rejection, the highest
+   * index that could still match.
    */
   readonly index: number;
   /** The highest broadcast number that the sender has seen in this term. */
@@ -124,20 +135,23 @@ export interface AppendAnswer extends Envelope {
   /** A timestamp of the sender's own clock. */
   readonly timestamp: number;
   /**
-   * The index of a log entry that the sender cannot apply, so it needs a snapshot that covers it. It is absent while
-   * the data is sound.
+   * The index of a log entry that the sender cannot apply, so that it needs a snapshot covering this index. Absent
+   * while the sender's data is intact.
    */
   readonly failedIndex?: number;
-  /** It is absent while the sender has space. With `none` the answer says nothing else, and counts for no majority. */
+  /**
+   * Absent while the sender has free disk space. With `none`, the other fields are meaningless and the response does
+   * not count towards any majority.
+   */
   readonly space?: Exclude<Space, 'ok'>;
   /**
-   * The sender refuses votes for this many ms after it has received the broadcast `number`. The field is absent if that
-   * is `Timing.defaultPromiseMs`.
+   * The sender ignores vote requests for this many ms after receiving the broadcast `number`. Absent if the value
+   * equals `Timing.defaultPromiseMs`.
    */
   readonly promiseMs?: number;
 }
 
-/** Asks the addressee to start an election at once. */
+/** Tells the receiver to start an election immediately, for a leadership transfer (dissertation, section 3.10). */
 export interface TimeoutNow extends Envelope {
   readonly kind: 'timeoutNow';
 }
@@ -145,8 +159,8 @@ export interface TimeoutNow extends Envelope {
 export type Message = VoteRequest | VoteAnswer | Append | AppendAnswer | TimeoutNow | TransferRequest | StoredMark;
 
 /**
- * The leader tells a follower how far a member has stored the committed log. It is for the driver, and the core never
- * gets it.
+ * Sent by the leader to tell a follower up to which index `member` has persisted the committed log. Handled by the
+ * driver (stale-members.ts) and never passed to the core.
  */
 export interface StoredMark extends Envelope {
   readonly kind: 'stored';
@@ -154,33 +168,39 @@ export interface StoredMark extends Envelope {
   readonly index: number;
 }
 
-/** A follower asks the leader to hand over to it. */
+/** Sent by a follower to request that the leader transfer leadership to it. */
 export interface TransferRequest extends Envelope {
   readonly kind: 'transfer';
 }
 
-/** Travels with a snapshot file. */
+/** The InstallSnapshot request, which accompanies a snapshot file. */
 export interface SnapshotOffer extends Envelope {
   readonly head: SnapshotHead;
 }
 
-/** The times of one node. They may differ between nodes, and may change (../node-timing.ts). */
+/** The timing parameters of one node. They may differ between nodes and may change at run time (../node-timing.ts). */
 export interface Timing {
   readonly heartbeatMs: number;
-  /** A follower starts an election after one to two times this silence. */
+  /**
+   * The election timeout. A follower starts an election after a random period of one to two times this value without a
+   * message from the leader.
+   */
   readonly electionMs: number;
   /** The election timeout with which the group was founded. It is the same on all nodes. */
   readonly defaultPromiseMs: number;
-  /** No promise that this node has made, also before its start, is longer. It is at least `electionMs`. */
+  /**
+   * An upper bound on every period for which this node has promised to ignore vote requests, including before a
+   * restart. At least `electionMs`.
+   */
   readonly storedPromiseMs: number;
-  /** No clock runs faster or slower than true time by more than this share. */
+  /** The maximum clock drift: no clock runs faster or slower than real time by more than this fraction. */
   readonly drift: number;
 }
 
 export interface CoreOptions {
   readonly id: NodeId;
   readonly timing: Timing;
-  /** A message takes no further log entry once it has this size. */
+  /** No further log entry is added to a message once it has reached this size. */
   readonly messageBytes: number;
   /** Returns a number in [0, 1). */
   random(): number;

@@ -1,7 +1,7 @@
 /**
- * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats.
- * It cuts and commits in shared memory; worker 0 applies log entries (entry-queue.ts), and the acceptor does the rest
- * (region-tasks.ts).
+ * The Raft thread's access to the state machine. This thread takes no latch, so a slow command cannot delay heartbeats.
+ * It builds log entries and advances durable positions directly in shared memory; worker 0 applies log entries
+ * (entry-queue.ts), and the acceptor performs all other operations (region-tasks.ts).
  */
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
@@ -19,16 +19,19 @@ import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
 import { withoutUsers } from '../users/user-lines.ts';
 
-/** The min time between two orders to apply. So under load a follower does not wake its worker for each log entry. */
+/**
+ * The minimum interval between two apply requests, so that a follower under load does not wake its worker for each log
+ * entry.
+ */
 const APPLY_GAP_MS = 4;
 /**
- * Waiters are also woken at this interval, because a write that waits for free space in a journal does not check again
- * after it has registered.
+ * Waiting workers are also woken at this interval, because a write that waits for free journal space does not recheck
+ * after registering as a waiter.
  */
 const WAITERS_MS = 100;
 /**
- * The thread for snapshots starts after this many bytes of log entries. It starts early, because a leader cuts no log
- * entry while a snapshot begins.
+ * The snapshot thread is started after this many bytes of log entries. It is started early because a leader creates no
+ * log entries while a snapshot is starting.
  */
 const PREPARE_AFTER_BYTES = 1 << 20;
 
@@ -37,7 +40,7 @@ export class DataLink {
   readonly journal: JournalMemory;
   readonly control: JournalControl;
   readonly ports: DataPorts;
-  /** The number of new regions whose shards the workers still count as part of the region that they were split from. */
+  /** The number of new regions whose shards the workers still attribute to the parent region. */
   openingRegions = 0;
   private readonly raft: RaftWords;
   /** The doorbells, indexed by thread number. */
@@ -83,7 +86,7 @@ export class DataLink {
     this.ports.worker.close();
   }
 
-  /** Registers `take` for the outcome of an order, and returns the id for that order. */
+  /** Registers the callback `take` for the outcome of a request, and returns the id to send with that request. */
   expect(take: (outcome: RegionOutcome) => void): number {
     this.expected.set(++this.lastId, take);
     return this.lastId;
@@ -100,8 +103,8 @@ export class DataLink {
   }
 
   /**
-   * Lets the workers answer as those of a single server after a failed sync, so that no write waits for its commit for
-   * ever. `errno` is negative.
+   * Makes the workers fail writes as a standalone server does after a failed fsync, so that no write waits forever for
+   * its commit. `errno` is negative.
    */
   refuseWrites(errno: number): void {
     if (this.control.state !== 0) return;
@@ -118,10 +121,13 @@ class LinkedRegion implements RegionData {
   private readonly link: DataLink;
   private readonly words: RegionWords;
   private shards: ShardRange;
-  /** It is null while the data does not lead. */
+  /** Null while the state machine is not leading. */
   private cutter: EntryCutter | null = null;
   private description: RegionDescription | null = null;
-  /** Completes a pause once the last reads are confirmed, so that a planned transfer fails none. */
+  /**
+   * The callback of a pending pause. It runs once the last reads are confirmed, so that a planned leadership transfer
+   * does not fail any read.
+   */
   private endPause: (() => void) | null = null;
   private isGroupFull = false;
   private bytesUntilPrepare = PREPARE_AFTER_BYTES;
@@ -158,8 +164,8 @@ class LinkedRegion implements RegionData {
       this.ask({ kind: 'discard' }, () => done({ index: entries[position].index, offset, message }));
     };
     const send = (): void => {
-      // A log entry that fails changes the mode of its region. That must not reach the shards of a region that has just
-      // split off.
+      // Wait until new regions are open: a log entry that fails to apply changes its region's mode, and that must not
+      // affect the shards of a region that has just split off.
       if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
       this.appliedAtMs = systemClock.uptimeMs();
       const id = link.expect(take);
@@ -174,7 +180,7 @@ class LinkedRegion implements RegionData {
     this.ask({ kind: 'lead' }, () => {
       this.cutter = new EntryCutter(this.link.journal, this.shards);
       done();
-      // Commands may have run before this answer came.
+      // Wake the Raft thread, because commands may have published records before this response arrived.
       this.link.control.wakeJournalThread();
     });
   }
@@ -213,7 +219,7 @@ class LinkedRegion implements RegionData {
         this.cutter?.fence(outcome.heads);
         begun();
       }
-      // Records that were published meanwhile need a cut.
+      // Wake the Raft thread to put the records published in the meantime into a log entry.
       this.link.control.wakeJournalThread();
     });
   }
@@ -239,7 +245,7 @@ class LinkedRegion implements RegionData {
     this.isGroupFull = status.isGroupFull;
     if (!isDescribed) {
       const description = { role, disk, members, failure, repairs };
-      // If the system refuses the memory, the next status tries again.
+      // If the shared memory cannot grow, the next `publish` retries the write.
       if (words.description.write({ ...description, members: withoutUsers(members) })) this.description = description;
     }
     words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
@@ -252,8 +258,8 @@ class LinkedRegion implements RegionData {
   }
 
   /**
-   * Keeps the freshness from advancing: the log of this region says nothing about the age of shards that it has given
-   * away.
+   * Returns the status with `freshAtMs` not advanced, because this region's log says nothing about the staleness of
+   * shards that it has split off.
    */
   private withOldFreshness(status: RegionStatus): RegionStatus {
     return { ...status, freshAtMs: Math.min(status.freshAtMs, this.words.status[STATUS.freshAtMs]) };

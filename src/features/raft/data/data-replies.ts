@@ -1,8 +1,8 @@
 /**
- * With Raft: which replies of the running batch show data, and which of them acknowledge a write. If the leader is
- * deposed while it holds them, each gets its own outcome (rule "a deposed leader answers exactly").
+ * Records which replies of the running batch expose data and which acknowledge a write. If the leader is deposed before
+ * it has sent them, each reply is resolved individually (rule "a deposed leader answers exactly").
  *
- *   marks    start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
+ *   marks    start in the reply buffer, shard, journal position after the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -13,7 +13,8 @@ import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 
 export const MARK_WORDS = 3;
 /**
- * These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed.
+ * Sentinel values for the shard field of a mark. WIDE_WRITE marks a write whose commit cannot be determined from a
+ * single journal position.
  */
 export const READ = -1;
 const WIDE_WRITE = -2;
@@ -24,21 +25,24 @@ export const UNKNOWN_OUTCOME = Buffer.from(
 );
 
 /**
- * Serves one worker, and is reused for each batch: `endBatch` drops the marks, so `copyOffsets` must come before it.
+ * The reply ledger of one worker, reused for each batch. `endBatch` clears the marks, so `copyOffsets` must be called
+ * before it.
  */
 export class DataReplies implements ReplyLedger {
   readonly unknownOutcome = UNKNOWN_OUTCOME;
   /** The setting raft-reads, as a READ_MODE number. */
   standardMode: number = READ_MODE.index;
-  /** The strictest mode of the batch. A leader serves the modes of followers by its lease. */
+  /**
+   * The strictest read mode used in the batch. A leader treats the follower read modes (`stale`, `after`) as `lease`.
+   */
   readMode: number = READ_MODE.lease;
-  /** How often this worker has failed the replies of a region. */
+  /** How many times this worker has failed the pending replies of a region. */
   failures = 0;
-  /** Numbers the batches. */
+  /** The sequence number of the current batch. */
   batch = 1;
   /**
-   * `ledIn` has, by shard, the last batch that used it as leader. `provedIn` has, by region, the last batch that needs
-   * no more proof of leadership.
+   * `ledIn`, indexed by shard: the last batch that accessed the shard as leader. `provedIn`, indexed by region: the
+   * last batch that needs no further confirmation of leadership.
    */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
@@ -58,16 +62,16 @@ export class DataReplies implements ReplyLedger {
   }
 
   /**
-   * Notes that the batch uses a shard. It runs under the shard's latch, because the role may have changed when the
-   * batch ends.
+   * Records that the batch accesses a shard. Must run under the shard's latch, because the node's role may change
+   * before the batch ends.
    */
   recordUse(shard: number): void {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
   /**
-   * Notes that the running command has just published records. One of their shards is enough, because no log entry cuts
-   * a transaction.
+   * Records that the running command has just published records. Tracking one of their shards is enough, because a
+   * transaction is never split across log entries.
    */
   markWrite(command: CommandInfo): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
@@ -76,8 +80,8 @@ export class DataReplies implements ReplyLedger {
   }
 
   /**
-   * Notes the write of a blocked client that another command has served, in one of these shards. The head is not before
-   * that write.
+   * Records the write of a blocked client that another command has served in one of these shards. The journal head is
+   * used as the position, because it is at or after that write.
    */
   recordServed({ server }: Session, shards: readonly number[]): void {
     const { journals } = server;
@@ -91,7 +95,7 @@ export class DataReplies implements ReplyLedger {
     this.position = position;
   }
 
-  /** Records a data command that has ended. Its reply is [start, end) of the reply buffer. */
+  /** Records a finished data command. Its reply occupies [start, end) of the reply buffer. */
   add(session: Session, start: number, end: number): void {
     const { shard, position } = this;
     this.shard = READ;
@@ -101,8 +105,8 @@ export class DataReplies implements ReplyLedger {
     const client = raftClient(session);
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
-    // The commit of this write proves that the node still led after the batch had arrived. With rules the reply may not
-    // wait for it.
+    // The commit of this write proves that the node was still leader after the batch arrived. This does not apply with
+    // durability rules, under which the reply might not wait for the commit.
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
   }
 

@@ -1,8 +1,9 @@
 /**
- * Applies committed log entries. Records run as in a replay: at time 0, so no key expires for them, and without a
- * journal.
+ * Applies committed log entries. Records execute as in an AOF replay: at time 0, so that no key expires, and without
+ * being journaled.
  *
- * Invariant 1: a log entry runs under one hold of its latches, so readers see a prefix of the log.
+ * Invariant 1: a log entry is applied under a single acquisition of its latches, so readers always see a prefix of the
+ * log.
  */
 
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
@@ -22,8 +23,8 @@ import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
 
 /**
- * A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole
- * group.
+ * A shard's time may run ahead of the local clock by at most this much to follow the leader's clock. Otherwise one
+ * wrong clock would freeze time in the whole group.
  */
 export const MAX_AHEAD_MS = 5000;
 
@@ -32,8 +33,8 @@ export class EntryApplier {
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
   /**
-   * The values of the long RESTOREs in the next log entry, by the offsets of their records. It is null until `prepare`
-   * has searched it.
+   * The prebuilt values of the large RESTORE records in the next log entry, keyed by record offset. Null until
+   * `prepare` has scanned the log entry.
    */
   private builds: Map<number, PayloadBuild> | null = null;
   private readonly pipeline: PipelineReader;
@@ -43,8 +44,8 @@ export class EntryApplier {
 
   /**
    * The context of `executor` must have no sinks, and only this object may use it. `onBadRecord` is called for a record
-   * that cannot be applied, under the latches of what the log entry has changed. If it returns, the record is skipped.
-   * If it throws, `apply` ends with that error.
+   * that cannot be applied, while the latches of the log entry's shards are held. If it returns, the record is skipped.
+   * If it throws, `apply` throws that error.
    */
   constructor(executor: Executor, onBadRecord: (error: BadEntryError) => void) {
     this.onBadRecord = onBadRecord;
@@ -57,8 +58,8 @@ export class EntryApplier {
   }
 
   /**
-   * Builds the values of a log entry's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns
-   * what RecordApplier.buildAhead does. Once it has been called, `endEntry` must follow.
+   * Deserializes the values of a log entry's large RESTORE records in advance, so that `apply` holds its latches only
+   * briefly. Returns the result of RecordApplier.buildAhead. The caller must eventually call `endEntry`.
    */
   prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
     if (entry.length <= LONG_PAYLOAD_BYTES) return DONE;
@@ -69,19 +70,19 @@ export class EntryApplier {
     return DONE;
   }
 
-  /** Frees the values that no key has taken, after the log entry has been applied or given up. */
+  /** Frees the prebuilt values that were not stored in a key, after the log entry has been applied or abandoned. */
   endEntry(cleanup: DeferredCleanup): void {
     for (const build of this.builds?.values() ?? []) endBuild(this.executor, build, cleanup);
     this.builds = null;
   }
 
   /**
-   * Begins a build for each long RESTORE of the log entry. It leaves whatever is malformed to `apply`, which reports
-   * it.
+   * Starts a build for each large RESTORE record in the log entry. Ignores malformed input, which `apply` reports
+   * later.
    */
   private findBuilds(entry: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
     const builds = new Map<number, PayloadBuild>();
-    // Records name their commands in capitals, so most log entries need not be parsed twice.
+    // Command names in records are uppercase, so this search avoids parsing most log entries twice.
     if (!entry.includes('RESTORE', 0, 'latin1')) return builds;
     const args = new Args();
     for (const { shard, records } of soundParts(entry)) {
@@ -102,8 +103,8 @@ export class EntryApplier {
   }
 
   /**
-   * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be
-   * woken. `priority` means the same as in an Attempt.
+   * Applies the parts of a log entry that belong to `shards`. Returns false without any effect if a latch is busy; the
+   * thread is woken later. `priority` has the same meaning as in an Attempt.
    */
   apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
@@ -117,7 +118,7 @@ export class EntryApplier {
     try {
       for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
     } catch (error) {
-      // After any other error the latches stay taken (rule "half a change ends the process").
+      // After any other error the latches remain held (rule "half a change ends the process").
       if (error instanceof BadEntryError) this.release(parts);
       throw error;
     }
@@ -126,8 +127,8 @@ export class EntryApplier {
   }
 
   /**
-   * Moves the held shards to the leader's time, and returns their time. If this node leads next, what has expired for
-   * the last leader stays expired (rule "time per shard").
+   * Advances the time of the latched shards to the leader's time, and returns the resulting time. If this node becomes
+   * leader, keys that had expired for the previous leader stay expired (rule "time per shard").
    */
   private enterShards(leaderMs: number, { first, end }: ShardRange, nowMs: number): number {
     const { executor } = this;
@@ -212,7 +213,7 @@ export class EntryApplier {
   }
 }
 
-/** Returns the parts of a log entry, or none if it is malformed. */
+/** Returns the parts of a log entry, or an empty array if it is malformed. */
 function soundParts(entry: Buffer): EntryPart[] {
   try {
     return partsOfEntry(entry);

@@ -1,4 +1,6 @@
-/** Worker 0 applies the log entries that the Raft thread sends, in slices, so that it keeps serving its clients. */
+/**
+ * Worker 0 applies the log entries sent by the Raft thread in short time slices, so that it keeps serving its clients.
+ */
 
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
@@ -17,16 +19,17 @@ import { EntryApplier } from './entry-applier.ts';
 const SLICE_MS = 4;
 
 /**
- * Queues the ApplyOrders that arrive on `port`, and answers each when its log entries are applied or one has failed.
+ * Queues the ApplyRequests that arrive on `port`, and responds to each after all its log entries are applied or one has
+ * failed.
  */
 export class EntryQueue {
   private readonly worker: WorkerThread;
   private readonly port: MessagePort;
   private readonly applier: EntryApplier;
-  /** The counters of the applier's context. INFO counts only its changes. */
+  /** The statistics counters of the applier's context. Only the `changes` counter is forwarded to INFO. */
   private readonly counters: Float64Array;
   private readonly orders = new Denque<ApplyRequest>();
-  /** The next log entry of the first order. */
+  /** The position of the next log entry within the oldest request. */
   private next = 0;
   private attempts = 0;
 
@@ -55,7 +58,7 @@ export class EntryQueue {
     const { worker, counters } = this;
     worker.readClock();
     const { changes, reads } = worker.pushes;
-    // Subscribers get the keyspace events of the leader.
+    // Suppress keyspace notifications here, because subscribers receive them from the leader.
     const { eventBits } = changes;
     changes.eventBits = 0;
     reads.beginForwarded(-1, -1, false);
@@ -76,8 +79,8 @@ export class EntryQueue {
   }
 
   /**
-   * Marks the region as loading, under the latches of a half-applied log entry. Reads that have passed the gate go back
-   * to it, and find no data.
+   * Marks the region as loading while the latches of a partly applied log entry are still held. Reads that were already
+   * admitted must pass the gate again, and then find that the data is unavailable.
    */
   private hideRegion(): void {
     const { access } = this.worker;
@@ -87,7 +90,7 @@ export class EntryQueue {
     access.renewGeneration();
   }
 
-  /** Drops the rest of the first order. Those of other regions go on. */
+  /** Reports the failure and discards the rest of the oldest request. The requests of other regions continue. */
   private abandonOrder({ offset, message }: BadEntryError): void {
     const { id } = this.orders.shift()!;
     this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {

@@ -1,5 +1,5 @@
 /**
- * Refuses the writes that an earlier program cannot apply, while the group may still have such a member
+ * Rejects writes that an older release cannot apply, as long as the group may still contain such a member
  * (../group-version.ts).
  */
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
@@ -11,7 +11,7 @@ import { moduleId } from '../../../storage/keyspace/rdb/rdb-unknown.ts';
 import { groupVersion } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
 
-/** What each version adds. The commands or values of a further type need a further version. */
+/** The features that each group version adds. The commands or values of a new data type require a new version. */
 const ADDED = {
   3: 'JSON, Bloom filters, vector sets and search indexes',
   4: 'Suggestions, further options of indexes and further values of modules',
@@ -19,28 +19,34 @@ const ADDED = {
 };
 type Version = keyof typeof ADDED;
 const NEWEST: Version = 5;
-/** The forms of values of modules that a program of version 3 reads. */
+/** The module value encodings that a release of group version 3 can read. */
 const FORMS_OF_VERSION_3 = [moduleId('ReJSON-RL', 3), moduleId('SkeinBlom', 1), moduleId('SkeinVect', 1)];
-/** A payload with the value of a module has its type and the mark of a long number before the id. */
+/** The offset of the module id in a DUMP payload, after the RDB type byte and the 64-bit length prefix. */
 const MODULE_ID_AT = 2;
 
-/** These are two neighbouring words of FT.CREATE. The exceptions are English, and a field that is named `language`. */
+/**
+ * Matches two adjacent FT.CREATE arguments that require version 4. Does not match LANGUAGE english, or a field named
+ * `language`.
+ */
 const OPTIONS_OF_VERSION_4 = /^(indexall (en|dis)able|language (?!(english|as|text|tag|numeric|geo|vector)$).*)$/i;
 const MAX_OPTION_BYTES = 16;
 
 const queued = new Args();
 
-/** Returns false if no arguments can make the command a newer write. */
+/** Returns false if older releases can apply the command regardless of its arguments. */
 export function mayBeNewer({ isWrite, parent, spec, payloadArg }: CommandInfo): boolean {
   return isWrite && (payloadArg !== 0 || (parent?.spec ?? spec).module !== undefined);
 }
 
-/** Returns true once the group has a version in which everything may be written. */
+/** Returns true once the group version permits all writes. */
 export function takesNewerWrites(raft: RaftWords): boolean {
   return groupVersion(raft) >= NEWEST;
 }
 
-/** Returns the error for a command that must wait until the group has a later version, or null. Its arity must fit. */
+/**
+ * Returns the error for a command that requires a higher group version, or null. The command's arity must have been
+ * checked.
+ */
 export function refuseNewerWrite(raft: RaftWords, command: CommandInfo, args: Args): string | null {
   const version = mayBeNewer(command) ? versionFor(command, args) : null;
   if (version === null || groupVersion(raft) >= version) return null;
@@ -58,7 +64,10 @@ export function refuseNewerTransaction(raft: RaftWords, multi: Transaction): str
   return null;
 }
 
-/** RESTORE is newer only with the value of a module. */
+/**
+ * Returns the group version that a write requires, or null if any version can apply it. RESTORE requires a version only
+ * if its payload is a module value.
+ */
 function versionFor({ parent, spec, payloadArg }: CommandInfo, args: Args): Version | null {
   const { buf, starts, ends } = args;
   if (spec.name === 'bf.loadchunk') return 5;

@@ -1,9 +1,10 @@
 /**
- * What outputs wait for with Raft, besides committed positions, and what becomes of them when the leader is deposed.
+ * The conditions that replies wait for with Raft in addition to committed journal positions, and the handling of those
+ * replies when the leader is deposed.
  *
- * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its `positions` get a
- * further pair: a negative number for region and TICKET kind in place of the shard, and the ticket in place of the
- * position.
+ * A read on the leader also needs confirmation that no other node was leader (rule "a read needs proof"). For this, an
+ * extra pair is appended to its `positions`: in place of the shard, a negative number that encodes region and TICKET
+ * kind; in place of the position, the ticket.
  */
 import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
@@ -27,11 +28,11 @@ export interface QuorumWaitsDeps {
   countError: (line: Buffer) => void;
 }
 
-/** Holds a worker's outputs until their writes are committed and their reads are confirmed. */
+/** Delays a worker's replies until their writes are committed and their reads are confirmed. */
 export class QuorumWaits implements CommitWait {
   /**
-   * A commit costs the members as much CPU as some twenty commands, so fewer and larger ones raise the throughput by a
-   * sixth.
+   * How long the worker waits for more input before it requests a commit. A commit costs the members as much CPU as
+   * about twenty commands, so fewer and larger commits raise throughput by a sixth.
    */
   readonly quietMs = 0.06;
   private readonly replies: DataReplies;
@@ -43,10 +44,7 @@ export class QuorumWaits implements CommitWait {
     this.replies = deps.batch.replies as DataReplies;
   }
 
-  /**
-   * Returns `positions`, or a copy with the tickets that the reads of the batch need. It is called at the end of a
-   * batch.
-   */
+  /** Returns `positions`, or a copy extended by the read tickets that the batch needs. Called at the end of a batch. */
   withTickets(positions: number[]): number[] {
     const { raft, batch, uptimeMs } = this.deps;
     const { ledIn, provedIn, readMode, batch: now } = this.replies;
@@ -86,7 +84,7 @@ export class QuorumWaits implements CommitWait {
     return raft.count > 1 || !raft.leads(0);
   }
 
-  /** Returns true if some position will never be met, because the node has stopped leading. */
+  /** Returns true if some position will never be reached, because the node has lost leadership. */
   areLost(positions: readonly number[]): boolean {
     const { raft } = this.deps;
     for (let i = 0; i < positions.length; i += 2) {
@@ -116,7 +114,10 @@ export class QuorumWaits implements CommitWait {
   }
 }
 
-/** Returns true if the reply at `at` is an UNBLOCKED error. It shows no data, unlike other errors such as WRONGTYPE. */
+/**
+ * Returns true if the reply at `at` is an UNBLOCKED error. That error reveals no data, unlike other errors such as
+ * WRONGTYPE.
+ */
 function isUnblocked(bytes: Buffer, at: number): boolean {
   return bytes.toString('latin1', at, at + UNBLOCKED.length) === UNBLOCKED;
 }

@@ -1,4 +1,7 @@
-/** The placement of a Raft member: it serves the regions that it leads, and passes other commands to the proxy. */
+/**
+ * The Placement of a Raft member: executes commands for the regions that it leads, and passes other commands to the
+ * proxy.
+ */
 
 import { ERR } from '../../../engine/api/errors.ts';
 import { Placement, type StreamTunnel } from '../../../engine/api/session/placement.ts';
@@ -19,16 +22,19 @@ import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free space on a majority of the members';
 
-/** Brings commands to the leader (src/features/raft/proxy). */
+/** Forwards commands to the leader (src/features/raft/proxy). */
 export interface Relay {
-  /** Sees each command first. Returns RUN, ANSWERED, PARKED or LATER; after ANSWERED the reply may come later. */
+  /**
+   * Called for each command before admission. Returns RUN, ANSWERED, PARKED or LATER; after ANSWERED the reply may
+   * arrive later.
+   */
   take(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult;
-  /** Takes a command that the region gate has not admitted after the verdict RUN. */
+  /** Handles a command for which `take` returned RUN, but which the region gate then did not admit. */
   retry(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult;
   openTunnel: Placement['openTunnel'];
 }
 
-/** Decides for each command of a worker whether it runs here, goes to the relay, or is refused. */
+/** Decides for each command of a worker whether it runs locally, is forwarded by the relay, or is rejected. */
 export class RaftPlacement extends Placement {
   readonly gate: RegionGate;
   readonly ledger: DataReplies;
@@ -37,7 +43,7 @@ export class RaftPlacement extends Placement {
   private readonly raft: RaftWords;
   private readonly engine: Engine;
 
-  /** Takes over the decisions of `engine`, and sets `server.features.raft`. */
+  /** Registers itself as the placement of `engine`, and sets `server.features.raft`. */
   constructor(raft: RaftWords, engine: Engine) {
     super();
     this.raft = engine.server.features.raft = raft;
@@ -50,14 +56,15 @@ export class RaftPlacement extends Placement {
 
   arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
-    // While the bit is clear, this node leads all shards, and `admit` is not called.
+    // While STATE.asksPlacement is clear, this node leads all shards and `admit` is not called, so check the group
+    // version here.
     const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
     return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
   }
 
   override admit(session: Session, command: CommandInfo, args: Args, bits: number): typeof RUN | DispatchResult {
     const { ctx, dispatcher } = this.engine;
-    // While the process starts, or a script of this thread runs, the usual gate refuses.
+    // During startup, or while a script runs on this thread, leave the rejection to the dispatcher's ordinary gate.
     if ((bits & (STATE.asksPlacement | STATE.loading)) !== STATE.asksPlacement || ctx.inScript) return RUN;
     const region = this.gate.admit(session, command, args);
     if (region === HERE) return this.admitByVersion(session, command, args);

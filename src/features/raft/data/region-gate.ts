@@ -1,9 +1,9 @@
 /**
- * The gate of Raft: may this node run a command? It is needed only while STATE.asksPlacement is set, and its answer
- * holds while the state word stays the same (rule "decide under the latch").
+ * Decides whether this node may execute a command under Raft. The check is needed only while STATE.asksPlacement is
+ * set, and its result is valid as long as the state word is unchanged (rule "decide under the latch").
  *
- * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use
- * several, and each region commits its own part. Function libraries belong to region 0.
+ * A command, EXEC or script may use the keys of only one region. Commands on the whole keyspace (DBSIZE, SCAN,
+ * FLUSHALL) use several regions, and each region commits its own part. Function libraries belong to region 0.
  */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -19,14 +19,14 @@ import { followerServes } from '../follower-reads.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
 
-/** Outcomes of `admit` that are not a region. */
+/** Results of `admit` that are not a region number. */
 export const HERE = -1;
 export const SEVERAL_REGIONS = -2;
 const NO_KEYS = -3;
 
 const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
-/** Returns false if the transaction has only commands such as INFO and CONFIG. */
+/** Returns false if the transaction contains only commands that access no data, such as INFO and CONFIG. */
 function needsData({ multi, watched, onceNumber }: Session): boolean {
   return watched.length > 0 || onceNumber !== 0 || multi!.commands.some((command) => command.usesData);
 }
@@ -35,11 +35,12 @@ function needsData({ multi, watched, onceNumber }: Session): boolean {
 export class RegionGate {
   /**
    * If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect.
-   * Otherwise they need all.
+   * Otherwise the node must serve all regions.
    */
   sharesKeyspace = false;
   /**
-   * Has 1 for each region in which the running command has been admitted. It is valid while STATE.asksPlacement is set.
+   * Indexed by region: 1 if the running command has been admitted to that region. Valid while STATE.asksPlacement is
+   * set.
    */
   readonly admitted: Uint8Array;
   private readonly raft: RaftWords;
@@ -55,8 +56,9 @@ export class RegionGate {
   }
 
   /**
-   * Checks a well-formed command that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region
-   * that this node cannot serve now. After HERE, `admitted` has the regions that the command may use.
+   * Checks a well-formed command that is about to execute (not to be queued by MULTI). Returns HERE, SEVERAL_REGIONS,
+   * or the number of a region that this node cannot serve now. After HERE, `admitted` marks the regions that the
+   * command may use.
    */
   admit(session: Session, command: CommandInfo, args: Args): number {
     const { multi } = session;
@@ -66,9 +68,9 @@ export class RegionGate {
     const isOnce = session.onceNumber > 0;
     let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
     if (isOnce) flags |= FLAG.write;
-    // Only the leader has the stream of changes.
+    // Treat commands that report the replication stream like writes, because only the leader has that stream.
     if (isExec && multi!.commands.some(({ spec }) => spec.showsStream)) flags |= FLAG.may_replicate;
-    // DEBUG DIGEST and its like show the memory of this node.
+    // Read-only admin commands such as DEBUG DIGEST inspect this node's memory, so they always run locally.
     if ((flags & (FLAG.admin | CHANGING_FLAGS)) === FLAG.admin) {
       admitted.fill(1);
       return HERE;
@@ -122,7 +124,7 @@ export class RegionGate {
   }
 
   /**
-   * Merges the regions of the command's keys into `region`, which is that of the keys so far, NO_KEYS or
+   * Merges the regions of the command's keys into `region`, which is the region of the keys seen so far, NO_KEYS or
    * SEVERAL_REGIONS.
    */
   private addKeys(region: number, command: CommandInfo, args: Args): number {

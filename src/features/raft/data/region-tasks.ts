@@ -1,12 +1,12 @@
 /**
- * The acceptor's part of the state machine: changes the modes of regions, loads and saves their shards.
+ * The acceptor's part of the state machine: changes the modes of regions, and loads and saves their shards.
  *
  *   loading ──► following ──► leading ◄──► paused
  *      ▲            ▲            │            │
  *      └────────────┴──────── deposed ◄───────┘
  *
- * Invariant 1: a region stays `deposed` until every worker has failed all that waits for it. Only then do its durable
- *              positions jump over records that were not committed (rule "a deposed leader answers exactly").
+ * Invariant 1: a region stays `deposed` until every worker has failed all replies and blocked clients that wait for it.
+ * Only then do its durable positions skip the uncommitted records (rule "a deposed leader answers exactly").
  */
 import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -44,10 +44,13 @@ export class RegionTasks {
   private readonly acceptor: Acceptor;
   private readonly raft: RaftWords;
   private readonly journals: readonly Journal[];
-  /** There are two queues, because the load of one region must not delay the new leader of another. */
+  /**
+   * Mode changes and loads use separate queues, because loading one region must not delay the new leader of another
+   * region.
+   */
   private readonly changes = taskQueue();
   private readonly loads = taskQueue();
-  /** What the other features were last told by MainPart.onLeadChange. */
+  /** The value last passed to the other features through MainPart.onLeadChange. */
   private leadsAll = false;
 
   constructor(acceptor: Acceptor) {
@@ -66,8 +69,8 @@ export class RegionTasks {
   }
 
   /**
-   * Saves to `path` what the start has loaded from the files of a server without Raft. Returns false if there is
-   * nothing.
+   * Saves to `path` the data that startup has loaded from the files of a server without Raft. Returns false if there is
+   * no data.
    */
   async saveOldData(path: string): Promise<boolean> {
     const { access, memory } = this.acceptor;
@@ -98,7 +101,7 @@ export class RegionTasks {
     }
   }
 
-  /** Assigns the shards to a region. After a split they have their keys already. */
+  /** Assigns the shards to a region. After a split, the shards already contain their keys. */
   private open({ region, shards }: RegionRequest): Promise<void> {
     const mode = this.raft.regionOf(shards.first).mode === MODE.following ? MODE.following : MODE.loading;
     return this.setMode(region, mode, () => this.raft.assign(region, shards));
@@ -110,7 +113,7 @@ export class RegionTasks {
 
   private async pause({ region, shards }: RegionRequest): Promise<void> {
     await this.setMode(region, MODE.paused);
-    // The last reads take their tickets while the node can still confirm them.
+    // Flush the running batches, so that the last reads take their tickets while this node can still confirm them.
     await this.onAllWorkers('flush', shards);
   }
 
@@ -121,7 +124,8 @@ export class RegionTasks {
   private async depose({ region, shards }: RegionRequest): Promise<RegionOutcome> {
     await this.setMode(region, MODE.deposed);
     await this.onAllWorkers('fail', shards);
-    // Keys without durability are in no log entry, so the next leader cannot change them here.
+    // Reload if there are uncommitted records, or if a durability rule exempts keys from the log: the next leader could
+    // not update such keys on this node.
     const needsRebuild =
       this.journalsOf(shards).some((journal) => journal.head() > journal.durable()) ||
       new DurabilityRules(this.acceptor.settings.text('durability-rule')).hasNone;
@@ -158,7 +162,7 @@ export class RegionTasks {
 
   private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
     const { snapshots, shutdown } = this.acceptor;
-    // A leader may owe its followers a snapshot before it can hand over.
+    // Saving is still allowed during the shutdown's leadership transfer, because followers may need a snapshot first.
     if (shutdown.hasBegun && !shutdown.isHandingOver) return { errorText: 'the server is shutting down' };
     if (snapshots.running) return { errorText: SAVE_LATER };
     const journals = this.journalsOf(range);

@@ -17,15 +17,15 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
 };
 
 /**
- * Fails all that waits for the shards. Afterwards this worker keeps no reply or push that shows an uncommitted change
- * of them.
+ * Fails all blocked clients and pending replies that wait for the shards. Afterwards this worker holds no reply or push
+ * that exposes an uncommitted change to these shards.
  */
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
   worker.readClock();
   clients.breakWatches(isInside);
-  // Another worker may have served a client of this one: its reply is on the way.
+  // Keep polling: another worker may have served a blocked client of this worker, and that reply is still in transit.
   while (!blocked.endInShards(isInside)) {
     await pause(POLL_MS);
     dispatcher.poll();

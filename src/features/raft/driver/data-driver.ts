@@ -1,6 +1,7 @@
 /**
- * Keeps the data in step with the log. A follower's data lags behind the commit; a leader's runs ahead of it.
- * The data takes one order at a time. Meanwhile the node goes on voting and storing, which needs only the log.
+ * Keeps the state machine consistent with the log. A follower's data lags the commit index; a leader's data runs ahead
+ * of it. The state machine performs one operation at a time. Meanwhile the node keeps voting and storing log entries,
+ * which requires only the log.
  */
 import type { Leadership } from '../core/leadership.ts';
 import type { LogPosition } from '../core/raft-types.ts';
@@ -10,26 +11,32 @@ import { DataRepair } from './data-repair.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
-/** Writes that come while this many log entries wait for their commit share the next log entry. */
+/** While this many log entries are uncommitted, new writes are batched into the next log entry. */
 const MAX_OPEN_ENTRIES = 2;
-/** The followers can commit without the leader's disk. This bounds the memory for what that disk still has to take. */
+/**
+ * The followers can commit without the leader's disk. This limit bounds the memory for log entries that the leader has
+ * not persisted yet.
+ */
 const MAX_UNSTORED_BATCHES = 64;
 
 type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 
-/** Gives the data of a region its next order: load, apply, lead, pause, depose or save. */
+/** Issues the next operation to a region's state machine: load, apply, lead, pause, depose or save. */
 export class DataDriver {
   readonly repair: DataRepair;
-  /** Memory has the committed log entries up to here. During a repair only the splits among them are carried out. */
+  /**
+   * The applied index: memory reflects the committed log entries up to here. During a repair, only `split` entries are
+   * executed.
+   */
   applied: number;
   needsLoad: boolean;
   isSaving = false;
-  /** What a leader wants of its data. */
+  /** The state that the leader's tasks request for the state machine. */
   wanted: 'serving' | 'paused' | 'following' = 'serving';
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
   private order: Order | null = null;
-  /** The leadership for which the data leads. It may be over. */
+  /** The Leadership under which the state machine is leading, or null. That leadership may already have ended. */
   private led: Leadership | null = null;
   private isPaused = false;
   private isCutAfterPause = false;
@@ -46,7 +53,7 @@ export class DataDriver {
     return this.led !== null && this.led === this.region.core.leadership && this.order !== 'depose';
   }
 
-  /** True if memory holds what `applied` says, and beyond that only changes whose replies are held. */
+  /** True if memory reflects the log up to `applied`, plus only changes whose replies still await a commit. */
   get isValid(): boolean {
     return !this.needsLoad && (this.led === null || this.serves);
   }
@@ -71,7 +78,7 @@ export class DataDriver {
     return log.lastIndex - log.committed < MAX_OPEN_ENTRIES;
   }
 
-  /** Makes a log entry of the writes since the last one, if there are any. */
+  /** Proposes a log entry with the writes since the previous cut, if there are any. */
   cut(): void {
     const bytes = this.region.data.cut(this.region.core.log.lastIndex + 1);
     if (bytes !== null) this.led!.propose('data', bytes);
@@ -81,7 +88,8 @@ export class DataDriver {
   releaseReplies(): void {
     const { log } = this.region.core;
     if (this.led === null || this.order === 'depose' || this.applied === log.committed) return;
-    // A later leader may have committed other log entries at the indexes of these cuts.
+    // Release replies only for a commit in this leader's term: a later leader may have committed different log entries
+    // at the same indexes.
     if (log.termAt(log.committed) !== this.led.term) return;
     this.applied = log.committed;
     this.region.data.committed(log.committed);
@@ -95,8 +103,8 @@ export class DataDriver {
       if (!this.serves || this.wanted === 'following') this.depose();
       else if (this.isPaused !== (this.wanted === 'paused')) this.pause(!this.isPaused);
     } else if (this.repair.failure !== null) {
-      // The leader takes no snapshot until a majority has the region of its last split, so splits must go on without
-      // data.
+      // Keep processing splits even without data, because the leader takes no snapshot until a majority has created the
+      // region of its last split.
       if (this.applied < log.committed) this.applyBatch();
     } else if (this.needsLoad) {
       if (!this.isSaving) this.load();
@@ -105,8 +113,8 @@ export class DataDriver {
   }
 
   /**
-   * Saves a snapshot. `begun` gets the log position that the file shows, or null if there is none. On a leader it is
-   * not committed yet.
+   * Saves a snapshot. `begun` receives the log position that the file reflects, or null if the data matches no log
+   * position. On a leader that position may not be committed yet.
    */
   save(path: string, isUrgent: boolean, begun: (position: LogPosition | null) => void, done: Done): void {
     this.order = 'save';
@@ -148,7 +156,7 @@ export class DataDriver {
   private applyBatch(): void {
     const { core, data, batchBytes, nextChild } = this.region;
     const batch = core.log.read(this.applied + 1, core.log.committed, batchBytes);
-    // Other splits have happened on this node before.
+    // Look only for the split that creates `nextChild`; this node has already executed any other split.
     const splitAt = batch.findIndex((entry) => entry.kind === 'split' && childOfSplit(entry) === nextChild);
     if (splitAt === 0) return this.split(batch[0].index);
     const last = this.applied + (splitAt < 0 ? batch.length : splitAt);

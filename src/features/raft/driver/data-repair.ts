@@ -1,7 +1,8 @@
 /**
- * What a node knows and says while it cannot apply a committed log entry (rule "a bad log entry costs only a copy").
+ * Tracks and reports the state of a node that cannot apply a committed log entry
+ * (rule "a bad log entry costs only a copy").
  *
- *   apply fails ─► the data is discarded ─► each answer tells the leader ─► it saves and sends a snapshot ─► the data is loaded
+ *   apply fails ─► data is discarded ─► responses notify the leader ─► leader saves and sends a snapshot ─► data is reloaded
  */
 
 import { BadRecordError } from '../../../storage/files/damage.ts';
@@ -11,13 +12,18 @@ import { ADVICE_FOR_BAD_ENTRIES } from '../data-entry.ts';
 import type { ApplyFailure } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
 
-/** After this many election timeouts without a leader that could help, the node names the way out. */
+/**
+ * After this many election timeouts without a leader that could send a snapshot, the node logs recovery instructions.
+ */
 const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
 
-/** Serves one region on the Raft thread. A repair lasts from `begin` until a snapshot covers the failed log entry. */
+/**
+ * The repair state of one region, on the Raft thread. A repair lasts from `begin` until a snapshot covers the failed
+ * log entry.
+ */
 export class DataRepair {
-  /** The log entry that cannot be applied, or null while the data is sound. */
+  /** The log entry that cannot be applied, or null while the data is intact. */
   failure: ApplyFailure | null = null;
   /** Counts the failures since the start. */
   count = 0;
@@ -47,16 +53,20 @@ export class DataRepair {
     this.region.core.failedIndex = 0;
   }
 
-  /** Writes to the server's log what is due. It ends the node if no other one could ever send a snapshot. */
+  /**
+   * Logs the failure and periodic reminders. Terminates the node if it is the only voter, because no other node could
+   * send a snapshot.
+   */
   step(nowMs: number): void {
     const { failure, region } = this;
     if (failure === null) return;
     const { core } = region;
     const { log } = core;
-    // A log entry can be committed before it is in a file here, and the report names the file.
+    // Wait until the log entry is persisted locally: it can commit earlier, and the log message names its file.
     if (log.stored < failure.index && core.canStore) return;
     const isAlone = log.membersIndex <= log.committed && votersOf(log.members).every((id) => id === core.id);
-    // A node that may not campaign has only the beginning of an inherited log, whose members are those of the past.
+    // Check `mayCampaign`: a node that may not campaign has only a prefix of an inherited log, so its membership is
+    // outdated.
     if (isAlone && core.mayCampaign && log.stored >= failure.index) {
       const { path, offset } = region.store.locate(failure.index);
       return region.fail(new BadRecordError(path, offset + failure.offset, failure.message, ADVICE_FOR_BAD_ENTRIES));

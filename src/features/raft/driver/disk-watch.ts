@@ -1,4 +1,6 @@
-/** What the disks of the members mean for a region: who should lead, and whether the group may take more data. */
+/**
+ * Derives from the members' disk states which node should lead a region, and whether the group may accept more data.
+ */
 import type { Leadership } from '../core/leadership.ts';
 import { votersOf } from '../core/members.ts';
 import type { NodeId, Space } from '../core/raft-types.ts';
@@ -6,14 +8,16 @@ import type { RegionStatus } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
-/** The version of the group from which answers may name the space of a disk. */
+/** The lowest group version in which responses may report the disk space state. */
 const SPACE_VERSION = 2;
-/** A hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
+/** A leadership transfer pauses writes, so a failed transfer is retried only after this many election timeouts. */
 const RETRY_ELECTIONS = 6;
 
-/** Serves one region on the Raft thread. `isGroupFull`, and whether the disk hangs, are as of the last `tick`. */
+/**
+ * Monitors the disks for one region, on the Raft thread. `isGroupFull` and the hang detection are updated by `tick`.
+ */
 export class DiskWatch {
-  /** True if this node leads, and no majority has space. */
+  /** True if this node is leader and no majority has free disk space. */
   isGroupFull = false;
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
@@ -36,7 +40,7 @@ export class DiskWatch {
     return this.region.host.space.isLow ? 'low' : 'ok';
   }
 
-  /** Counts the disk as failed for a reason that no write reports. */
+  /** Marks the disk as failed for a reason that writes do not detect, such as a removed directory. */
   fail(reason: string): void {
     this.writer.giveUp(reason);
   }
@@ -56,8 +60,8 @@ export class DiskWatch {
   }
 
   /**
-   * True if the only voter has a log entry that is too large for its reserve. It must end its term to drop it, so that
-   * deletions can follow.
+   * True if the only voter has a log entry that is too large for its disk reserve. The node must step down to discard
+   * that log entry, so that later deletions can commit.
    */
   private get isBlockedAlone(): boolean {
     const { core, host } = this.region;
@@ -65,13 +69,15 @@ export class DiskWatch {
     return core.log.stored < core.log.lastIndex && votersOf(core.log.members).length === 1;
   }
 
-  /** True if the disk of the only voter has failed. No write can be committed any more, and nobody can take over. */
+  /**
+   * True if the disk of the only voter has failed. No write can commit any more, and no other node can become leader.
+   */
   get hasFailedAlone(): boolean {
     const { core } = this.region;
     return this.writer.disk === 'failed' && core.leadership !== null && votersOf(core.log.members).length === 1;
   }
 
-  /** Returns true if the leader's disk takes no writes, and another voter can take over. */
+  /** Returns true if the leader's disk is full, failed or hanging, and another voter can take over leadership. */
   isWorse(leadership: Leadership, nowMs: number): boolean {
     const isBroken = this.writer.disk !== 'ok';
     if (!isBroken && !this.hangs) return false;
@@ -79,7 +85,10 @@ export class DiskWatch {
     return successor !== undefined && (isBroken || successor.match > this.region.core.log.stored);
   }
 
-  /** Returns true if a leader that lives on its reserve should try now to hand over to a voter with space. */
+  /**
+   * Returns true if a leader that is using its disk reserve should now try to transfer leadership to a voter with free
+   * space. Starts the retry delay.
+   */
   takeHandOver(leadership: Leadership, nowMs: number): boolean {
     const { space, timing } = this.region.host;
     if (!space.isLow || this.isGroupFull || nowMs < this.handOverAtMs) return false;
@@ -89,7 +98,9 @@ export class DiskWatch {
     return true;
   }
 
-  /** Returns false for a follower that would hand the leadership back at once. */
+  /**
+   * Returns false for a follower that is low on disk space and would therefore transfer leadership back immediately.
+   */
   mayLead(leadership: Leadership, id: NodeId): boolean {
     return this.isGroupFull || leadership.follower(id)?.space === 'ok';
   }

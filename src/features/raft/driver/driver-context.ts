@@ -3,7 +3,7 @@ import type { RaftCore } from '../core/raft-core.ts';
 import type { Members } from '../core/raft-types.ts';
 import type { RegionHost, RegionPorts, RegionStatus } from '../region-ports.ts';
 
-/** What the parts of a driver see of their region. */
+/** The view of a Region that the components of its driver use. */
 export interface DriverContext extends RegionPorts {
   readonly number: number;
   readonly shards: ShardRange;
@@ -11,25 +11,28 @@ export interface DriverContext extends RegionPorts {
   readonly core: RaftCore;
   readonly batchBytes: number;
   readonly disks: Readonly<{ shownState: RegionStatus['disk']; isGroupFull: boolean }>;
-  /** The region that the next split makes. */
+  /** The number of the region that the next split creates. */
   readonly nextChild: number;
   /** True once this region and those that split off from it have each committed a log entry of their own. */
   readonly isSettled: boolean;
-  /** True while any region of the node saves. A process writes one snapshot at a time. */
+  /** True while any region of the node is saving a snapshot. A process writes one snapshot at a time. */
   readonly isNodeSaving: boolean;
-  /** Returns true if every member of the group understands `version` (../group-version.ts). */
+  /** Returns true if every member of the group supports `version` (../group-version.ts). */
   allUnderstand(version: number): boolean;
-  /** Returns the members of the regions that copy this one's, or null until they have all followed its last removal. */
+  /**
+   * Returns the memberships of the regions that copy this region's membership, or null until all of them have committed
+   * its last removal.
+   */
   membersOfDependents(): Members[] | null;
-  /** Asks for another turn. */
+  /** Schedules another turn of the driver. */
   wake(): void;
   publish(): void;
   report(text: string): void;
   warn(text: string): void;
   fail(error: Error): void;
   /**
-   * Gives shards to `nextChild`. `forkIndex` is the split that its directory and memory have reached, or 0 if its data
-   * has to be loaded.
+   * Moves shards to the new region `nextChild`. `forkIndex` is the index of the split entry that the new region's
+   * directory and memory reflect, or 0 if its data must be loaded.
    */
   splitOff(forkIndex: number): void;
 }

@@ -1,6 +1,6 @@
 /**
- * What a leader does in several steps: it changes members, hands over, and splits. One task runs at a time.
- * A task is a generator that yields the condition for its next step.
+ * The leader's multi-step operations: membership changes, leadership transfer and splits. One task runs at a time. A
+ * task is a generator that yields the condition for its next step.
  */
 import Denque from 'denque';
 import type { Leadership } from '../core/leadership.ts';
@@ -12,7 +12,7 @@ import type { DataDriver } from './data-driver.ts';
 import type { DriverContext } from './driver-context.ts';
 
 type Condition = () => boolean;
-/** The steps of a task. The generator returns the reason if it refuses. */
+/** The steps of a task. The generator returns an error message if the task fails, or undefined on success. */
 type Steps = Generator<Condition, string | undefined>;
 
 interface Task {
@@ -27,7 +27,10 @@ interface Task {
 const TIMEOUT = 20;
 const TIMEOUT_WITH_PAUSE = 2;
 
-/** Queues the tasks of a leader. A task fails if this node stops leading before its end, or if a step times out. */
+/**
+ * Queues the tasks of a leader. A task fails if this node loses leadership before the task completes, or if a step
+ * times out.
+ */
 export class LeaderTasks {
   private readonly region: DriverContext;
   private readonly driver: DataDriver;
@@ -110,14 +113,18 @@ export class LeaderTasks {
   }
 
   /**
-   * Waits until a change of members or a split may begin. After a split the members stay until the new region is
-   * settled: it needs them, and they learn of it only from this log.
+   * Returns the condition under which a membership change or a split may start. After a split, the membership is frozen
+   * until the new region is settled: the new region needs those members, and they learn of it only from this region's
+   * log.
    */
   private mayReshape(leadership: Leadership): Condition {
     return () => this.leads(leadership) && leadership.mayChangeMembers && this.driver.serves && this.region.isSettled;
   }
 
-  /** Pauses writes. Once the earlier ones are committed, the leader can go without leaving a write in doubt. */
+  /**
+   * Pauses writes, and returns the condition that all earlier writes are committed. The leader can then step down
+   * without leaving the outcome of any write unknown.
+   */
   private drain(leadership: Leadership): Condition {
     this.driver.wanted = 'paused';
     return () => this.leads(leadership) && this.driver.isDrained;
@@ -149,7 +156,10 @@ export class LeaderTasks {
     if (id === core.id) yield () => !this.leads(leadership);
   }
 
-  /** Returns true if the data of this leader may be the only sound copy. Without a working disk it could not help. */
+  /**
+   * Returns true if this leader may have the only intact copy of the data, which a follower needs for its repair.
+   * Returns false if the leader's disk is not working, because it could not save a snapshot.
+   */
   private isNeededForRepair(leadership: Leadership): boolean {
     const { core, store, host } = this.region;
     const failedIndex = leadership.highestFailedIndex(host.nowMs());
@@ -170,8 +180,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Proposes a split. The data stops leading first: once the log entry is out, the new region can elect another leader
-   * for its shards.
+   * Proposes a split. The state machine stops leading first, because once the log entry is sent, the new region can
+   * elect a different leader for its shards.
    */
   private *proposeSplit(leadership: Leadership): Steps {
     yield this.mayReshape(leadership);

@@ -1,6 +1,6 @@
 /**
- * Brings the vote and the log to the store, and knows the state of the disk. One write takes all log entries that came
- * during the one before.
+ * Persists the vote and the log, and tracks the state of the disk. Each write batches the log entries that were
+ * appended during the previous write.
  */
 import { sizeOfEntry } from '../core/raft-log.ts';
 import { type LogEntry, NOBODY } from '../core/raft-types.ts';
@@ -10,40 +10,44 @@ import { lacksSpace } from '../store/store-disk.ts';
 import type { DriverContext } from './driver-context.ts';
 
 const BATCHES_PER_WRITE = 16;
-/** A write hangs when it takes longer than this many election timeouts. */
+/** A write counts as hanging when it takes longer than this many election timeouts. */
 const HANG_ELECTIONS = 10;
 /**
- * A write is retried this many times with space from the reserve. If it still fails, another program takes the space,
- * or the disk has no free inodes.
+ * A write is retried this many times with space released from the reserve. If it still fails, another process is
+ * consuming the space, or the disk has no free inodes.
  */
 const MAX_RELEASES = 3;
 
 const addSize = (sum: number, entry: LogEntry): number => sum + sizeOfEntry(entry);
 
 /**
- * Writes the core's vote and log entries to the store. A write that finds no space gets some of the reserve. If that
- * does not help, the disk counts as `full`, and is tried again after an election timeout. Any other error is final.
+ * Writes the core's vote and log entries to the store. If a write fails for lack of space, part of the reserve is
+ * released. If that does not help, the disk is marked `full` and the write is retried after an election timeout. Any
+ * other error is permanent.
  */
 export class LogWriter {
   disk: DiskState = 'ok';
   isWriting = false;
-  /** The size of the log entries after the snapshot at the start, and of all that were stored since. */
+  /** The total size of the log entries found after the snapshot at startup, plus all log entries persisted since. */
   storedBytes = 0;
-  /** The index of the split that made this region, if it was among those log entries. */
+  /**
+   * The index of the split entry that created this region, or Infinity if it is not among the log entries counted in
+   * `storedBytes`.
+   */
   splitIndex = Infinity;
   private readonly region: DriverContext;
   private retryAtMs = -Infinity;
   private writeBeganAtMs = 0;
   private isReleasing = false;
   private releases = 0;
-  /** The index of an installed snapshot whose old log the store still has, or 0. */
+  /** The index of an installed snapshot whose obsolete log has not been discarded from the store yet, or 0. */
   private resetIndex = 0;
 
   constructor(region: DriverContext) {
     this.region = region;
   }
 
-  /** True if others may change the store now. */
+  /** True if the disk is healthy and no write is in progress, so that other components may modify the store. */
   get isFree(): boolean {
     return !this.isBusy && this.disk === 'ok';
   }
@@ -75,23 +79,23 @@ export class LogWriter {
     if (this.resetIndex > 0 && !this.resetLog(this.resetIndex)) return;
     if (this.disk === 'full' && !this.compact(0)) return;
     if (this.disk === 'full' && core.leader === NOBODY) {
-      // The group may need this node for a majority. A log entry that is too large for the reserve must not keep it
-      // out.
+      // Discard unpersisted log entries: the group may need this node for a majority, and a log entry that is too large
+      // for the reserve must not block it.
       core.dropUnstored(host.nowMs());
       host.space.renew();
     }
     if (!this.saveVote()) return;
     if (store.lastIndex > log.stored && !this.attempt(() => store.dropAfter(log.stored))) return;
-    // The rest of the reserve is for a snapshot. Without it, a follower that the others have left behind could never
-    // return.
+    // Stop writing once the log's share of the reserve is spent. The rest is kept for a snapshot, without which a
+    // follower that has fallen behind could never catch up.
     if (host.space.spentShare >= 1 && core.leadership === null) this.markFull();
     else if (log.stored < log.lastIndex) this.write(log.read(log.stored + 1, log.lastIndex, this.maxWriteBytes));
     else this.recover();
   }
 
   /**
-   * Drops the whole log after the installation of the snapshot at `index`. After false, `step` repeats it before any
-   * other write.
+   * Discards the whole log after the snapshot at `index` has been installed. Returns false on failure; `step` then
+   * retries before any other write.
    */
   resetLog(index: number): boolean {
     const isDone = this.attempt(() => this.region.store.resetLog(index));
@@ -99,7 +103,7 @@ export class LogWriter {
     return isDone;
   }
 
-  /** Drops log entries that the snapshot covers. Returns false if the store has failed. */
+  /** Compacts the log up to the snapshot, keeping about `keepBytes`. Returns false if the store has failed. */
   compact(keepBytes: number): boolean {
     const { store, core } = this.region;
     const { snapshot } = store;
@@ -109,7 +113,8 @@ export class LogWriter {
   }
 
   /**
-   * Runs a change of the store. If it throws, this makes room or marks the disk as full or failed, and returns false.
+   * Runs a store operation and returns true on success. If it throws, releases reserve space or marks the disk as full
+   * or failed, and returns false.
    */
   attempt(change: () => void): boolean {
     try {

@@ -1,6 +1,6 @@
 /**
- * Confirms the tickets of reads. One confirmation of each kind is on its way; reads that come meanwhile share the next
- * one.
+ * Confirms read tickets (ReadIndex, dissertation, section 6.4). At most one confirmation of each kind is in flight;
+ * reads that arrive meanwhile share the next confirmation.
  */
 import type { Leadership } from '../core/leadership.ts';
 import { NO_BYTES } from '../core/raft-log.ts';
@@ -9,7 +9,7 @@ import type { DriverContext } from './driver-context.ts';
 class Tickets {
   confirmed = 0;
   private asked = 0;
-  /** The broadcast or log entry that confirms `asked`; Infinity if none is on its way. */
+  /** The broadcast number or log index that confirms the ticket `asked`. Infinity if no confirmation is in flight. */
   goal = Infinity;
 
   needsConfirmation(ticket: number): boolean {
@@ -21,7 +21,7 @@ class Tickets {
     this.goal = goal;
   }
 
-  /** Confirms the asked tickets if `reached` has reached the goal. Returns true if it did. */
+  /** Confirms the requested tickets if `reached` is at least `goal`. Returns true if it confirmed them. */
   reach(reached: number): boolean {
     if (reached < this.goal) return false;
     this.confirmed = this.asked;
@@ -44,7 +44,7 @@ export class ReadConfirmations {
     this.region = region;
   }
 
-  /** Confirms the tickets whose broadcast or log entry a majority has. Returns true if there were any. */
+  /** Confirms the tickets whose broadcast or log entry a majority has acknowledged. Returns true if there were any. */
   collect(leadership: Leadership): boolean {
     if (this.term !== leadership.term) this.byIndex.goal = this.byLog.goal = Infinity;
     this.term = leadership.term;
@@ -58,8 +58,8 @@ export class ReadConfirmations {
   }
 
   /**
-   * Ties new `log` tickets to the log entry at `unsentIndex`, which has not left this node. If no write has created
-   * that log entry, a no-op does.
+   * Binds new `log` tickets to the log entry at `unsentIndex`, which has not been sent yet. Proposes a no-op if no
+   * write has created that log entry.
    */
   askForEntry(leadership: Leadership, unsentIndex: number): void {
     const ticket = this.region.data.readTicket('log');

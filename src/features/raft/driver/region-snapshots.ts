@@ -1,4 +1,4 @@
-/** Takes snapshots and shortens the log; sends snapshots to followers, and installs the leader's. */
+/** Takes snapshots and compacts the log; sends snapshots to followers, and installs snapshots from the leader. */
 import { DamageError } from '../../../storage/files/damage.ts';
 import { NO_BYTES } from '../core/raft-log.ts';
 import { NOBODY, type SnapshotHead, type SnapshotOffer } from '../core/raft-types.ts';
@@ -8,16 +8,16 @@ import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
 const RETRY_ELECTIONS = 5;
-/** Snapshots that only free space leave a pause of this many times their duration. */
+/** A snapshot taken only to free disk space waits for this many times the duration of the previous snapshot. */
 const REST_FACTOR = 9;
-/** That pause ends when the data has shrunk to this share of its peak. */
+/** The REST_FACTOR delay ends early when the data has shrunk to this fraction of its peak size. */
 const SHRUNK_SHARE = 0.75;
 const POSTPONE_MS = 250;
-/** A snapshot is urgent when the log has grown by this many times what makes one due. */
+/** A snapshot becomes urgent when the log has grown by this multiple of `snapshotAfterBytes`. */
 const URGENT_FACTOR = 2;
 const NO_DATA = 'this node has discarded its data';
 
-/** A snapshot that does not count yet. */
+/** A snapshot that is being written or has not been adopted yet. */
 interface Draft {
   readonly path: string;
   readonly storedBytes: number;
@@ -27,7 +27,8 @@ interface Draft {
 }
 
 /**
- * Manages the snapshots of one region. `request` and `receive` only note the work; `step` does it in the region's turn.
+ * Manages the snapshots of one region. `request` and `receive` only enqueue work; `step` performs it during the
+ * region's turn.
  */
 export class RegionSnapshots {
   private readonly region: DriverContext;
@@ -39,12 +40,12 @@ export class RegionSnapshots {
   /** The writer's `storedBytes` at the newest snapshot. */
   private coveredBytes = 0;
   private retryAtMs = -Infinity;
-  /** After a save has failed, not even a repair begins another one before this time. */
+  /** After a failed save, no new save starts before this time, not even for a repair. */
   private failedUntilMs = -Infinity;
   private postponedUntilMs = -Infinity;
   private restUntilMs = -Infinity;
   private hasFailed = false;
-  /** The highest estimate of a snapshot's size since the last one began. */
+  /** The highest snapshot size estimate since the last snapshot started. */
   private peakBytes = 0;
   private sending = 0;
 
@@ -76,12 +77,15 @@ export class RegionSnapshots {
     this.send(nowMs);
   }
 
-  /** The last log entry of a snapshot that begins now. */
+  /** The last log index that a snapshot started now would cover. */
   private get nextIndex(): number {
     return this.driver.serves ? this.region.core.log.lastIndex : this.driver.applied;
   }
 
-  /** A node that stores no more log entries can still put a snapshot into its reserve, if its log reaches that far. */
+  /**
+   * Returns true if the disk state permits a snapshot at `index`. A node whose disk is too full for log entries can
+   * still write a snapshot into its reserve, if its persisted log reaches `index`.
+   */
   private diskAllows(index: number): boolean {
     const { disk } = this.writer;
     return disk === 'ok' || (disk === 'full' && this.region.host.space.isLow && this.region.core.log.stored >= index);
@@ -127,14 +131,16 @@ export class RegionSnapshots {
     const { core } = this.region;
     if (this.waiting.length > 0) return true;
     const snapshotIndex = this.region.store.snapshot?.head.index ?? 0;
-    // Until this snapshot exists, the memory of this node may be the only copy of the data.
+    // A follower needs a snapshot for its repair. Until that snapshot exists, this node's memory may be the only copy
+    // of the data.
     const failedIndex = core.leadership?.highestFailedIndex(nowMs) ?? 0;
     if (failedIndex > snapshotIndex) return this.driver.applied >= failedIndex && nowMs >= this.failedUntilMs;
     const freesSpace = this.driver.applied > snapshotIndex && this.isSpaceWanted(nowMs);
     if (!freesSpace && (!this.isLogLong || nowMs < this.retryAtMs)) return false;
-    // A follower that gets the present snapshot will need the log entries after it.
+    // Do not compact during a transfer: the follower that receives the current snapshot will need the log entries after
+    // it.
     if (this.sending > 0) return false;
-    // While the data catches up, a snapshot would cover little of the log.
+    // Wait while the state machine is catching up, because a snapshot would cover little of the log.
     return this.driver.applied - snapshotIndex > core.log.lastIndex - this.driver.applied;
   }
 
@@ -159,8 +165,8 @@ export class RegionSnapshots {
   }
 
   /**
-   * Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once
-   * exactly those log entries are.
+   * Makes a saved draft the current snapshot. A leader's file contains writes that were uncommitted when it was taken,
+   * so it is adopted only after exactly those log entries have committed.
    */
   private adopt(draft: Draft): void {
     const { store, core, host } = this.region;
@@ -169,12 +175,13 @@ export class RegionSnapshots {
     if (head && head.index <= (store.snapshot?.head.index ?? 0)) return this.drop(draft, null);
     if (!head || !core.log.has(head)) return this.drop(draft, new Error('the leader has changed'));
     if (!this.diskAllows(head.index)) return this.drop(draft, this.diskError());
-    // A leader's file can cover a log entry that its own rebuild has failed at. The file is right if its last log entry
-    // is committed.
+    // A leader's file can cover a log entry that later failed to apply during this node's own reload. Such a file is
+    // valid if its last log entry is committed; an older file is useless.
     const { failure } = this.driver.repair;
     if (failure && head.index < failure.index) return this.drop(draft, new Error(NO_DATA));
     if (core.log.stored < head.index || this.writer.isBusy) return;
-    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the log entries after it.
+    // Wait for `applied` to reach the snapshot. That implies the commit, and the end of any reload, which reads the old
+    // snapshot and the log entries after it.
     if (failure ? core.log.committed < head.index : !this.hasReached(head)) return;
     if (!this.writer.attempt(() => store.adoptSnapshot(draft.path, head)))
       return this.writer.disk === 'ok' ? undefined : this.drop(draft, this.diskError());
@@ -203,7 +210,7 @@ export class RegionSnapshots {
     store.discard(draft.path);
     this.retryAtMs = host.nowMs() + RETRY_ELECTIONS * host.timing.electionMs;
     if (error) this.failedUntilMs = host.nowMs() + host.timing.electionMs;
-    // The error comes from another thread, as text.
+    // Match the error code in the message, because the error arrives from another thread as a string.
     if (error && /^(ENOSPC|EDQUOT):/.test(error.message)) host.space.release(0, () => {});
     if (error) this.region.report(`could not save a snapshot: ${error.message}`);
     this.end(draft, error);
@@ -224,7 +231,7 @@ export class RegionSnapshots {
     const { core, store, peers, host } = this.region;
     const { leadership } = core;
     if (!leadership || !store.snapshot) return;
-    // Transfers that fail and overlap would put off the next snapshot forever.
+    // Start no further transfer while a snapshot is due: failing, overlapping transfers would postpone it forever.
     if (this.sending > 0 && this.isLogLong) return;
     const to = leadership.takeSnapshotReceiver(store.snapshot.head.index, nowMs);
     if (to === NOBODY) return;
@@ -240,10 +247,10 @@ export class RegionSnapshots {
     });
   }
 
-  /** Requests a new snapshot in place of a damaged file. Memory still has the data. */
+  /** Requests a new snapshot to replace a corrupt file. The data is still intact in memory. */
   private replaceDamaged(): void {
     if (this.draft || this.waiting.length > 0) return;
-    // Only a snapshot at a later log entry is adopted.
+    // Propose a no-op, because a new snapshot is adopted only if it has a higher log index.
     if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
     this.request(() => {});
   }
@@ -252,8 +259,8 @@ export class RegionSnapshots {
     const { core, store } = this.region;
     const mustWait = this.writer.isWriting || !this.driver.isIdleFollower || this.driver.isSaving;
     const { head } = offer;
-    // The log entries after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the
-    // disk first.
+    // If a repair snapshot ends within the local log, keep the log, because later log entries may have been
+    // acknowledged. The log must first be persisted up to the snapshot.
     const keepsLog = core.failedIndex > 0 && core.failedIndex <= head.index && core.canStore && core.log.has(head);
     if ((mustWait || (keepsLog && core.log.stored < head.index)) && offer.term >= core.term) return;
     this.received = null;
@@ -264,8 +271,8 @@ export class RegionSnapshots {
 
   private install(head: SnapshotHead, path: string, keepsLog: boolean): boolean {
     const { core, store } = this.region;
-    // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its
-    // snapshot lacks.
+    // This node has missed splits. Create the new regions first, so that a crash cannot leave this region owning shards
+    // that its snapshot lacks.
     while (this.region.shards.end > head.shards.end)
       if (!this.writer.attempt(() => this.region.splitOff(0))) return false;
     if (!this.writer.attempt(() => store.adoptSnapshot(path, head))) return false;

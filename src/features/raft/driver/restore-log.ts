@@ -13,7 +13,7 @@ export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void)
   if (store.firstIndex > snapshotIndex + 1)
     throw new Error(`The Raft log lacks the log entries ${snapshotIndex + 1} to ${store.firstIndex - 1}`);
   if (head) {
-    // A crash may have interrupted the installation of the snapshot.
+    // Discard a log that does not match the snapshot: a crash may have interrupted the snapshot's installation.
     if (!continues(store, head)) store.resetLog(head.index);
     log.reset(head, store.firstIndex > head.index ? head : positionAt(store, store.firstIndex));
   }
@@ -27,8 +27,8 @@ export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void)
 }
 
 /**
- * Returns false for a region that began empty because this node missed its split. The node cannot lead it before
- * another node has filled it.
+ * Returns false for a region that was created empty because this node missed its split. The node cannot lead that
+ * region until another node has sent it the data.
  */
 export function isRegionFilled(store: RegionStore, region: number, shardCount: number): boolean {
   if (beginsWithKeys(store.snapshot?.head, region, shardCount)) return true;
@@ -39,7 +39,10 @@ export function isRegionFilled(store: RegionStore, region: number, shardCount: n
   return hasSplit;
 }
 
-/** Returns true if a region has its keys with this snapshot, or without any. Otherwise they come with its split. */
+/**
+ * Returns true if the region's keys come from the snapshot `head`, or if it is region 0, which needs no snapshot.
+ * Otherwise the region gets its keys from the inherited log up to its split entry.
+ */
 export function beginsWithKeys(head: SnapshotHead | undefined, region: number, shardCount: number): boolean {
   return region === 0 || head?.shards.first === firstShardOf(region, shardCount);
 }

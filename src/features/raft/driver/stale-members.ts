@@ -1,30 +1,33 @@
 /**
- * Members whose disk is an old copy. The leader makes such a voter a learner, fills its log, and promotes it again like
- * a new node. Its id may stay: once the demotion is committed, no election can be won with a vote that it has
- * forgotten.
+ * Handles members whose disk was restored from an old copy. The leader demotes such a voter to learner, replicates the
+ * missing log, and promotes it again like a new node. The member can keep its id: once the demotion is committed, no
+ * election can be won with a vote that the member has forgotten.
  *
- * The core notices a member that denies what it has acknowledged in the present term. So that a later leader notices
- * it, too, each leader tells its followers a *mark* for every member: how far it has stored committed log entries. A
- * sound disk never loses those. Marks are only in memory.
+ * The core detects a member that reports missing log entries that it acknowledged in the current term. So that a later
+ * leader can also detect this, each leader sends its followers a *mark* for every member: the index up to which that
+ * member has persisted committed log entries. A healthy disk never loses those entries. Marks are kept only in memory.
  */
 import type { Leadership } from '../core/leadership.ts';
 import { hasMajority, isVoter, memberOf, votersOf, withoutMember } from '../core/members.ts';
 import { type Message, NOBODY, type NodeId } from '../core/raft-types.ts';
 import type { DriverContext } from './driver-context.ts';
 
-/** The version of the group from which the leader may send marks. */
+/** The lowest group version in which the leader may send marks. */
 const MARKS_VERSION = 2;
 /**
- * A demotion leaves at least this many voters, so that no write is acknowledged from one disk. Two voters elect only
- * together, so a forgotten vote does no harm there.
+ * A demotion leaves at least this many voters, so that no write is acknowledged from a single disk. With two voters an
+ * election needs both votes, so a forgotten vote is harmless.
  */
 const MIN_VOTERS = 2;
 
-/** Serves one region, also on a follower. It only names the voter to demote (`next`); the caller demotes it. */
+/**
+ * Detects stale members of one region; runs on followers as well. `next` only selects the voter to demote; the caller
+ * performs the demotion.
+ */
 export class StaleMembers {
   /** The members that wait for their demotion. */
   readonly ids = new Set<NodeId>();
-  /** How many this node has found since its start. */
+  /** How many stale members this node has detected since startup. */
   count = 0;
   private readonly region: DriverContext;
   private readonly marks = new Map<NodeId, number>();
@@ -34,7 +37,7 @@ export class StaleMembers {
     this.region = region;
   }
 
-  /** Sees each message before the core does. */
+  /** Inspects an incoming message before the core receives it. */
   hear(message: Message): void {
     const { id, term, leadership, log } = this.region.core;
     if (message.to !== id || message.term !== term) return;
@@ -42,12 +45,16 @@ export class StaleMembers {
       this.marks.set(message.member, message.index);
     if (message.kind !== 'appended' || message.rejected === 0) return;
     const follower = leadership?.follower(message.from);
-    // Without a match the mark is from an earlier term, so it is older than this answer.
+    // With a match index of 0, the mark comes from an earlier term and so predates this response. A response below the
+    // mark therefore proves lost log entries.
     if (follower?.match === 0 && message.index < (this.marks.get(follower.id) ?? 0))
       follower.forgetMatch(log.lastIndex);
   }
 
-  /** Collects the findings of the leadership, and forgets the members that are no longer voters. */
+  /**
+   * Collects the stale followers that Leadership has detected, sends marks when due, and removes members that are no
+   * longer voters from `ids`.
+   */
   step(nowMs: number): void {
     const { log, leadership, leader } = this.region.core;
     for (const follower of leadership?.followers ?? []) {
@@ -65,7 +72,7 @@ export class StaleMembers {
     for (const id of this.ids) if (id === leader || !isVoter(log.members, id)) this.ids.delete(id);
   }
 
-  /** Sends all marks, also the unchanged ones, because a follower may have restarted. */
+  /** Sends all marks, including unchanged ones, because a follower may have restarted. */
   private sendMarks({ followers, term }: Leadership, nowMs: number): void {
     const { marks, region } = this;
     const { id: from, log, outbox } = region.core;
@@ -79,7 +86,7 @@ export class StaleMembers {
         if (member !== to && removedAtMs === Infinity) outbox.push({ kind: 'stored', from, to, term, member, index });
   }
 
-  /** Returns a voter to demote, or NOBODY. The other voters must be able to go on without it. */
+  /** Returns a voter to demote, or NOBODY. A majority of the remaining voters must be reachable. */
   next(leadership: Leadership, nowMs: number): NodeId {
     const { members } = this.region.core.log;
     if (this.ids.size === 0 || votersOf(members).length <= MIN_VOTERS) return NOBODY;

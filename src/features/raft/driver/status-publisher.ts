@@ -1,4 +1,4 @@
-/** Tells the data, the peers and the server's log the status of a region. */
+/** Publishes the status of a region to the state machine, the peer transport and the server log. */
 import { NO_MEMBERS } from '../core/members.ts';
 import { NOBODY } from '../core/raft-types.ts';
 import type { RegionStatus } from '../region-ports.ts';

@@ -1,7 +1,7 @@
 /**
- * The file `raft/reserve` holds space for the time when the disk is full: `raft-reserve` bytes for log entries, and
- * what the next snapshot needs. Its content means nothing, so it needs no care in a crash. It changes in the thread
- * pool, one step at a time, and no start waits for it.
+ * The file `raft/reserve` preallocates space for when the disk is full: `raft-reserve` bytes for log entries, plus the
+ * size of the next snapshot. Its content is meaningless, so it needs no crash safety. It is resized in the thread pool,
+ * one step at a time, and startup does not wait for it to grow.
  */
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -14,11 +14,17 @@ import { lacksSpace } from '../store/store-disk.ts';
 const MB = 2 ** 20;
 /** The reserve leaves this much of the disk free. */
 const SLACK_BYTES = MB;
-/** Space stops being low only with this much more, so that the next write does not bring it back. */
+/**
+ * Hysteresis: space stops being low only when this much extra is free, so that the next write does not make it low
+ * again.
+ */
 const MARGIN_BYTES = 4 * MB;
 const STEP_BYTES = 8 * MB;
 const CHECK_MS = 500;
-/** A loan ends this long after the last call of `lend`. The files that the snapshot has replaced are gone by then. */
+/**
+ * Space lent to a snapshot is reclaimed this long after the last call of `lend`. By then the files that the snapshot
+ * replaced have been deleted.
+ */
 const LOAN_MS = 500;
 
 export interface ReserveDeps {
@@ -27,7 +33,7 @@ export interface ReserveDeps {
   logBytes(): number;
   /** Returns the estimated size of the next snapshots of all regions. */
   snapshotBytes(): number;
-  /** Resolves with the free space that the system reports (`freeBytesOf`). It knows nothing of quotas. */
+  /** Resolves with the free space that the file system reports (`freeBytesOf`). This value ignores quotas. */
   freeBytes(): Promise<number>;
   nowMs(): number;
   log(text: string): void;
@@ -35,15 +41,18 @@ export interface ReserveDeps {
 }
 
 /**
- * Resolves with the free bytes of the file system that has `directory`, or Infinity if it reports no size, as some of
- * FUSE do.
+ * Resolves with the free bytes of the file system that contains `directory`, or Infinity if it reports no size, as some
+ * FUSE file systems do.
  */
 export async function freeBytesOf(directory: string): Promise<number> {
   const { blocks, bavail, bsize } = await statfs(directory);
   return blocks === 0 ? Infinity : bavail * bsize;
 }
 
-/** Keeps the reserve at its size, gives it out, and knows whether space is low. No method throws but `receive`. */
+/**
+ * Keeps the reserve file at its target size, releases space from it, and tracks whether disk space is low. Only
+ * `receive` can throw.
+ */
 export class DiskReserve implements DiskSpace {
   isLow = false;
   reservedBytes = 0;
@@ -51,8 +60,8 @@ export class DiskReserve implements DiskSpace {
   private readonly deps: ReserveDeps;
   private freeBytes = Infinity;
   /**
-   * True if space is low, and the system's number has shown that. Then the cause is no quota, and that number can also
-   * show the end.
+   * True if space is low and the free space reported by the file system confirms it. The cause is then not a quota, so
+   * the reported value can also show when the shortage ends.
    */
   private isShortageReported = false;
   private spentBytes = 0;
@@ -63,7 +72,10 @@ export class DiskReserve implements DiskSpace {
   private isLoanReady = true;
   private receivers = 0;
   private lastError = '';
-  /** The bytes are random, because a file system that compresses would give zeros no space. */
+  /**
+   * The content written to the reserve. It is random, because a compressing file system would allocate no space for
+   * zeros.
+   */
   private filling: Buffer | null = null;
 
   constructor(deps: ReserveDeps) {
@@ -74,7 +86,10 @@ export class DiskReserve implements DiskSpace {
     return this.spentBytes === 0 ? 0 : this.spentBytes / this.deps.logBytes();
   }
 
-  /** Measures the disk. If it is full, this makes room for the small files of a start. */
+  /**
+   * Measures the free disk space. If the disk is full, releases enough of the reserve for the small files written at
+   * startup.
+   */
   start(): Promise<void> {
     return this.step(async (file) => {
       this.freeBytes = await this.deps.freeBytes();
@@ -84,7 +99,10 @@ export class DiskReserve implements DiskSpace {
     });
   }
 
-  /** Call it several times a second. The promise resolves when the file is no longer being changed. */
+  /**
+   * Checks the free space and resizes the reserve. Call it several times a second. Resolves when the file is no longer
+   * being modified.
+   */
   upkeep(): Promise<void> {
     if (this.openSteps > 0 || this.deps.nowMs() < this.checkAtMs) return this.lastStep;
     this.checkAtMs = this.deps.nowMs() + CHECK_MS;
@@ -104,7 +122,7 @@ export class DiskReserve implements DiskSpace {
     this.setLow(true);
     let hasFreed = false;
     void this.step(async (file) => {
-      // A write that is larger than the reserve would only use it up.
+      // Release nothing for a write that is larger than the reserve: it would only exhaust the reserve.
       if (this.reservedBytes <= bytes) return;
       await this.shrink(file, this.reservedBytes - bytes - SLACK_BYTES);
       this.checkAtMs = this.deps.nowMs() + CHECK_MS;
@@ -124,8 +142,8 @@ export class DiskReserve implements DiskSpace {
   }
 
   /**
-   * Makes room for a snapshot of another node, and runs `write`. Rejects with its error, or at once if `bytes` cannot
-   * fit.
+   * Frees space for a snapshot from another node, and runs `write`. Rejects with the error of `write`, or immediately
+   * if `bytes` cannot fit.
    */
   async receive(bytes: number, write: () => Promise<void>): Promise<void> {
     if (this.isLow && this.isLent) throw new Error('its disk is full, and it saves a snapshot of its own');
@@ -151,7 +169,7 @@ export class DiskReserve implements DiskSpace {
     return this.reservedBytes > 0 && (this.isLow || this.freeBytes < bytes + SLACK_BYTES);
   }
 
-  /** Gives up all but the part for log entries, and of that as much as `bytes` need. */
+  /** Releases the snapshot's share of the reserve, and as much of the log's share as is needed to free `bytes`. */
   private makeRoom(file: FileHandle, bytes: number): Promise<void> {
     return this.shrink(file, Math.min(this.deps.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
   }
@@ -167,13 +185,15 @@ export class DiskReserve implements DiskSpace {
     this.freeBytes = await this.deps.freeBytes();
     const spareBytes = this.reservedBytes + this.freeBytes - wanted - SLACK_BYTES;
     const isInUse = this.isLent || this.receivers > 0;
-    // A snapshot that is being written uses its part of the reserve, which is no sign of a full disk.
+    // While a snapshot is being written, it uses its share of the reserve, so missing space does not indicate a full
+    // disk.
     if (spareBytes < 0 && !isInUse) this.setLow(true);
     if (spareBytes < 0 && this.isLow) this.isShortageReported = true;
-    // Under load one snapshot follows the other, so the reserve would never get the time to grow back first.
+    // End the shortage based on the reported free space: under load, snapshots run back to back, so the reserve would
+    // never have time to grow back first.
     if (isInUse && this.isShortageReported && spareBytes >= MARGIN_BYTES) this.setLow(false);
     if (isInUse && (this.isLow || this.freeBytes < 2 * wanted)) return;
-    // Only a write proves that there is space, because the system's number knows nothing of quotas.
+    // Test for free space by growing the file, because the reported free space ignores quotas.
     const goal = this.isLow ? wanted + MARGIN_BYTES : wanted;
     if (this.reservedBytes < goal) await this.grow(file, goal);
     if (this.reservedBytes < goal) return;
@@ -182,7 +202,7 @@ export class DiskReserve implements DiskSpace {
     this.setLow(false);
   }
 
-  /** Takes one step towards `goal`. */
+  /** Grows the file by at most STEP_BYTES towards `goal`. */
   private async grow(file: FileHandle, goal: number): Promise<void> {
     const end = Math.min(goal, this.reservedBytes + Math.min(STEP_BYTES, this.freeBytes - SLACK_BYTES));
     if (end <= this.reservedBytes) return;
@@ -194,7 +214,7 @@ export class DiskReserve implements DiskSpace {
         this.reservedBytes += bytesWritten;
         this.freeBytes -= bytesWritten;
       }
-      // Many unsynced bytes would later hold up the syncs of the log.
+      // Sync a large reserve now, because many dirty pages would later delay the syncs of the log.
       if (end > 2 * STEP_BYTES) await file.datasync();
       this.checkAtMs = -Infinity;
     } catch (error) {

@@ -1,8 +1,8 @@
 /**
- * The first start with `raft-join`: asks a member for the facts of its group, then asks the leader to add this node.
+ * The first start with `raft-join`: asks a member for the group's configuration, then asks the leader to add this node.
  *
- * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address
- * replaces it.
+ * A crash before the identity is stored leaves a learner that never responds. The next attempt from the same address
+ * replaces that learner.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -18,7 +18,7 @@ import { type GroupFacts, newNodeId } from '../store/node-identity.ts';
 import { type CallAnswer, callLeader, type Invitation } from './leader-calls.ts';
 import { ownAddress } from './own-address.ts';
 
-/** Members that start together may come up in any order. */
+/** How long a join is retried, because members that are started together may come up in any order. */
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
 const ANSWER_MS = 5000;
@@ -28,8 +28,8 @@ const PASSING_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
 export class RaftStartError extends Error {}
 
 /**
- * Joins the group, and retries for up to TIMEOUT_MS. `check` must throw RaftStartError if this node does not fit the
- * group.
+ * Joins the group, retrying for up to TIMEOUT_MS. `check` must throw RaftStartError if this node's settings are
+ * incompatible with the group.
  */
 export async function joinGroup(
   host: Host,
@@ -54,7 +54,7 @@ export async function joinGroup(
       return { ...own, users };
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
-      // A name with several addresses fails with only a code.
+      // Connecting to a host name with several addresses fails with an error that has a code but no message.
       const errorText = message || String(code);
       if (error instanceof RaftStartError || systemClock.uptimeMs() > endMs)
         throw new RaftStartError(`${title}: ${errorText}`);
@@ -64,8 +64,8 @@ export async function joinGroup(
 }
 
 /**
- * Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address
- * on that connection.
+ * Requests an Invitation from the member at `raft-join`, authenticating as a replica does. `seen` is this node's local
+ * address on that connection.
  */
 async function askMember(host: Host, settings: SettingsStore): Promise<Invitation & { seen: string }> {
   const member = splitAddress(settings.text('raft-join'))!;

@@ -1,4 +1,4 @@
-/** What operators and other nodes ask of a member: changes of the members and of the leader. */
+/** Handles requests from operators and other nodes: membership changes and leadership transfers. */
 import { pause } from '../../../env/pauses.ts';
 import { memberOf } from '../core/members.ts';
 import { type Member, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
@@ -15,7 +15,10 @@ import type { RaftThread } from './raft-thread.ts';
 const POLL_MS = 5;
 /** The number of election timeouts that a request waits for a step. */
 const TIMEOUT = 10;
-/** A round of a new node takes up to three seconds (peer-search.ts). */
+/**
+ * How long a joining node counts as waiting after its last request. One of its bootstrap rounds takes up to three
+ * seconds (peer-search.ts).
+ */
 const APPLICANT_MS = 5000;
 export const NO_LEADER = 'the group has no leader';
 
@@ -24,10 +27,13 @@ export function finished(begin: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
 }
 
-/** Runs on the Raft thread. A request that only the leader of region 0 can carry out is passed on to it. */
+/** Runs on the Raft thread. Forwards requests that only the leader of region 0 can execute to that leader. */
 export class GroupRequests {
   private readonly thread: RaftThread;
-  /** The time until which a new node counts as waiting, by its address. It asks again after each refusal. */
+  /**
+   * Maps the address of each joining node to the time until which it counts as waiting. A joining node retries after
+   * each rejection.
+   */
   private readonly applicants = new Map<string, number>();
   private isAnnouncing = false;
   private hasAnnounced = false;
@@ -36,7 +42,7 @@ export class GroupRequests {
     this.thread = thread;
   }
 
-  /** Region 0, whose leader decides on the members. */
+  /** Region 0, whose leader decides on the membership. */
   private get first(): Region {
     return this.thread.regions.all[0];
   }
@@ -46,7 +52,7 @@ export class GroupRequests {
     return memberOf(members, leader);
   }
 
-  /** Returns the reply, or undefined for OK. Rejects with the reason of a refusal. */
+  /** Executes a request. Returns the RESP reply, or undefined for OK. Rejects with the reason if the request fails. */
   async answer(request: RaftRequest): Promise<string | undefined> {
     if (request.kind === 'join') return this.invite();
     if (request.kind === 'peer') return this.answerPeer();
@@ -92,25 +98,26 @@ export class GroupRequests {
   private async forget(node: NodeId): Promise<void> {
     const { regions, id } = this.thread;
     await this.askLeader({ kind: 'remove', node });
-    // A removed node may not hear of the other regions.
+    // Do not wait if this node itself was removed: it may receive no further updates from the other regions.
     const isGone = () => node === id || regions.all.every(({ status }) => !memberOf(status.members, node));
     if (!(await this.until(isGone))) throw new Error('the node is removed, but some regions have not followed yet');
   }
 
-  /** Makes this node the leader of region 0. The other regions follow by themselves. */
+  /** Makes this node the leader of region 0. The other regions move their leaders automatically. */
   private async takeOver(): Promise<void> {
     const { thread } = this;
     await finished((done) => this.first.takeOver(done));
     if (thread.gathersLeaders()) await this.until(() => thread.regions.all.every(({ status }) => status.serves));
   }
 
-  /** Tells the leader if this node has another address than the group knows. Call it regularly. */
+  /** Notifies the leader if this node's address differs from the address in the membership. Call it periodically. */
   announceAddress(): void {
     const { id, addresses, timing } = this.thread;
     const known = memberOf(this.first.status.members, id);
     if (known === undefined || this.isAnnouncing) return;
     const address = addresses.own(known);
-    // A log that lags may name the present address although the leader has another, so each start announces it once.
+    // Announce once after each start even if the address seems unchanged: a lagging local log may show the current
+    // address while the leader's log has a different one.
     if (isSameAddress(address, known) && (this.hasAnnounced || this.leader === undefined)) return;
     this.isAnnouncing = true;
     this.askLeader({ kind: 'move', node: id, address })
@@ -122,7 +129,9 @@ export class GroupRequests {
       .finally(() => (this.isAnnouncing = false));
   }
 
-  /** Gives the log entries of a leader without a successor the time to commit before the server ends. */
+  /**
+   * Before shutdown, waits up to one election timeout for the log entries of a leader without a successor to commit.
+   */
   async finishEntries(): Promise<void> {
     const { regions } = this.thread;
     regions.wake();
@@ -133,7 +142,10 @@ export class GroupRequests {
     );
   }
 
-  /** Has the leader of region 0 carry out a call. Rejects with NO_LEADER if it was not sent, or with another reason. */
+  /**
+   * Executes a call on the leader of region 0. Rejects with NO_LEADER if the call was not sent, or with the reason why
+   * it failed.
+   */
   async askLeader(call: LeaderCall): Promise<void> {
     const { network, id } = this.thread;
     const isUsable = (leader?: Member) =>
@@ -144,7 +156,10 @@ export class GroupRequests {
     else await callLeader(network.port, network.links.member(leader.id) ?? leader, call);
   }
 
-  /** Carries out a call on the leader. `seen` is the leader's address on the connection of the caller. */
+  /**
+   * Executes a call on this node, which must be the leader. `seen` is this node's local address on the caller's
+   * connection.
+   */
   async carryOut(call: LeaderCall, seen?: string): Promise<void> {
     const { first } = this;
     if (call.kind === 'hand-over') return finished((done) => first.handOver(NOBODY, done));
@@ -158,8 +173,8 @@ export class GroupRequests {
   }
 
   /**
-   * Adds a learner, and removes its former selves. The addition commits under the old voters, so no voter goes without
-   * their majority.
+   * Adds a learner, and removes the members that it replaces. The addition is committed by the old voters first, so no
+   * voter is removed without their majority.
    */
   private async add(node: NodeId, address: NodeAddress, peers: readonly string[], seen?: string): Promise<void> {
     const { first, thread } = this;
@@ -167,12 +182,14 @@ export class GroupRequests {
     const others = () => first.status.members.nodes.filter(({ id }) => id !== node);
     const isRepeated = peers.length > 0 && !isPresent(node);
     if (memberOf(first.status.members, node) && !isRepeated) throw new Error(`there is a node ${node} already`);
-    // The founder learns here by which address others reach it.
+    // When the second node joins, the founder learns from `seen` at which address other nodes reach it, and updates its
+    // own entry.
     if (others().length === 1 && thread.settings.text('raft-peers') === '')
       await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
     const applicants = this.recordApplicant(address);
     const find = () => formerSelves(others(), address, peers, isPresent, applicants);
-    // The link to a machine that has vanished closes only after a timeout.
+    // Wait for the replaced member to be recognized as absent: the link to a vanished machine closes only after a
+    // timeout.
     if (peers.length > 0 && others().length >= peers.length) await this.until(() => find().length > 0);
     const former = find();
     if (typeof former === 'string') throw new Error(former);
@@ -185,7 +202,7 @@ export class GroupRequests {
     }
   }
 
-  /** Returns the addresses at which new nodes have asked lately. */
+  /** Records a join request from `address`, and returns the addresses of all nodes that have recently asked to join. */
   private recordApplicant(address: NodeAddress): string[] {
     const { applicants, thread } = this;
     const nowMs = thread.nowMs();

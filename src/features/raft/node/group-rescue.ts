@@ -1,6 +1,6 @@
 /**
- * `raft-rescue`: one survivor of a group becomes a new group. The new id keeps the old members away, should they come
- * back.
+ * `raft-rescue`: turns one surviving member into a new single-node group. The new group id locks out the old members if
+ * they return.
  */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -17,8 +17,8 @@ import { NodeStores } from './node-stores.ts';
 import { ownAddress } from './own-address.ts';
 
 /**
- * Carries out `raft-rescue`, and returns the identity that counts now. The setting may stay: it names the old group, so
- * it works only once.
+ * Performs `raft-rescue` if it is set, and returns the resulting identity. The setting may stay in the configuration:
+ * it names the old group, so it takes effect only once.
  */
 export async function rescueIfWanted(
   directory: string,
@@ -29,7 +29,7 @@ export async function rescueIfWanted(
   const from = settings.text('raft-rescue');
   if (from === identity.group.id) {
     checkRegions(new NodeStores(directory, identity, settings), identity.group.shards);
-    // The new identity comes first: the old group must never see the changed logs.
+    // Write the new identity first, because the old group must never see the modified logs.
     identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
     writeIdentity(systemFiles, directory, identity);
   }
@@ -45,7 +45,8 @@ export async function rescueIfWanted(
 }
 
 /**
- * Reads the end of the log. `splits` has the index of each split after the snapshot, by the number of the new region.
+ * Reads the log, and returns its last index, last term and membership. `splits` maps the number of each region created
+ * after the snapshot to the index of its split entry.
  */
 function readLog(
   store: RegionStore,
@@ -75,7 +76,8 @@ async function dropOtherMembers(directory: string, identity: NodeIdentity, setti
     const store = stores.open(region);
     const { lastIndex, lastTerm, members, splits } = readLog(store);
     const bytes = encodeMembers({ ...members, nodes });
-    // A region that split off after the rescue would inherit the old members, and never elect a leader.
+    // Execute pending splits now: a region that split off after the rescue would inherit the old membership and never
+    // elect a leader.
     for (const [child, index] of splits) {
       if (regions.includes(child)) continue;
       store.fork(child, index);

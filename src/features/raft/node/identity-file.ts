@@ -1,4 +1,4 @@
-/** Changes the identity of a running node. */
+/** Updates the identity file of a running node. */
 import { systemFiles } from '../../../env/files.ts';
 import { type NodeIdentity, writeIdentity } from '../store/node-identity.ts';
 import { lacksSpace } from '../store/store-disk.ts';
@@ -6,9 +6,11 @@ import type { RaftThread } from './raft-thread.ts';
 
 const RETRY_MS = 1000;
 
-/** Writes the file on the Raft thread, which waits for the disk. After a failure it refuses changes for a second. */
+/**
+ * Writes the identity file synchronously on the Raft thread. After a failure, rejects further changes for one second.
+ */
 export class IdentityFile {
-  /** What the file has on stable storage. */
+  /** The content of the file on stable storage. */
   stored: NodeIdentity;
   private readonly thread: RaftThread;
   private retryAtMs = -Infinity;
@@ -20,7 +22,8 @@ export class IdentityFile {
   }
 
   /**
-   * Returns true if the change is on stable storage. Otherwise the error is logged, and the caller tries again later.
+   * Updates fields of the identity. Returns true if the change is on stable storage. Otherwise the error is logged, and
+   * the caller must retry later.
    */
   change(fields: Partial<NodeIdentity>): boolean {
     const { thread } = this;

@@ -1,4 +1,4 @@
-/** What any node may ask the leader of region 0, on a connection of its own. */
+/** An RPC from any node to the leader of region 0. Each call uses a dedicated connection. */
 import type { GroupUsers, NodeAddress, NodeId } from '../core/raft-types.ts';
 import type { Callee, PeerPort } from '../peers/peer-port.ts';
 import type { GroupFacts } from '../store/node-identity.ts';
@@ -6,16 +6,18 @@ import type { GroupFacts } from '../store/node-identity.ts';
 export type LeaderCall =
   | { kind: 'hand-over' }
   | { kind: 'add' | 'move'; node: NodeId; address: NodeAddress }
-  /** Works like `add`, but may be repeated with the same id. `peers` has `host:port` of each entry of `raft-peers`. */
+  /** Like `add`, but may be retried with the same id. `peers` contains `host:port` of each entry of `raft-peers`. */
   | { kind: 'replace'; node: NodeId; address: NodeAddress; peers: readonly string[] }
   | { kind: 'remove'; node: NodeId }
-  /** This call and the next need version 2. The users must follow the present revision. */
+  /**
+   * This call and `confirm-users` require group version 2. The revision of `users` must be the current revision plus 1.
+   */
   | { kind: 'set-users'; users: GroupUsers }
-  /** Any member answers this, when that revision of the users is in force there. */
+  /** Can be sent to any member. The member responds once that revision of the users is active there. */
   | { kind: 'confirm-users'; revision: number };
 
 export interface CallAnswer {
-  /** A node that has been added gets the users of the group, if it has some. */
+  /** The group's ACL users, if it has any. Returned to a node that has just been added. */
   readonly users?: GroupUsers | undefined;
 }
 
@@ -27,7 +29,7 @@ export interface Invitation {
   readonly mayLackAddress: boolean;
 }
 
-/** Sends a call to the leader. Resolves when the leader has carried it out, and rejects with the reason otherwise. */
+/** Sends a call to the leader. Resolves after the leader has executed it, and otherwise rejects with the reason. */
 export async function callLeader(port: PeerPort, leader: Callee, call: LeaderCall): Promise<CallAnswer> {
   const frames = await port.dial(leader, 'call');
   try {

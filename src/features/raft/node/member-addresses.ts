@@ -1,6 +1,6 @@
 /**
- * Finds out the address of this member, and where the others are if their addresses have changed. The handshake proves
- * the id at each place.
+ * Discovers this member's own address, and the new addresses of members that have moved. The handshake verifies the
+ * node id at each probed address.
  */
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -11,15 +11,21 @@ import { addressAsPeer, listedPeers, ownAddress } from './own-address.ts';
 import type { RaftThread } from './raft-thread.ts';
 
 const SEARCH_MS = 500;
-/** Names may resolve late, so the warning that no entry leads to this node waits this many searches. */
+/**
+ * Host names may resolve late, so the warning that no entry of `raft-peers` refers to this node is delayed by this many
+ * searches.
+ */
 const QUIET_SEARCHES = 20;
 
 /** Runs on the Raft thread. `search` tries the entries of `raft-peers` at most twice a second, in the background. */
 export class MemberAddresses {
   private readonly thread: RaftThread;
-  /** The entry of `raft-peers` that leads to this node. */
+  /** The entry of `raft-peers` that refers to this node, or null until it has been found. */
   private entry: { host: string; port: number } | null = null;
-  /** The host under which the group knows this node, once it has been found to lead here although it is no entry. */
+  /**
+   * This node's host in the membership, once a probe has shown that it reaches this node although `raft-peers` does not
+   * list it.
+   */
   private unlistedHost: string | null = null;
   private openProbes = 0;
   private searchAtMs = 0;
@@ -30,8 +36,9 @@ export class MemberAddresses {
   }
 
   /**
-   * True while this node knows no address at which the other members reach it. Its own links let it vote and follow.
-   * But it must not lead, because the others could pass no command on to it.
+   * True while this node has found no address at which the other members can reach it. It can still vote and follow
+   * over the links that it opens itself. But it must not become leader, because the other members could not forward
+   * commands to it.
    */
   get isUnknown(): boolean {
     const { settings, regions } = this.thread;
@@ -39,7 +46,7 @@ export class MemberAddresses {
     return (regions.all[0]?.status.members.nodes.length ?? 0) > 1;
   }
 
-  /** With `raft-peers`, returns the address that the operator has given or that leads to this node, or null. */
+  /** With `raft-peers`, returns the address that the operator has configured or that a probe has verified, or null. */
   private provenAddress(): NodeAddress | null {
     const { settings } = this.thread;
     if (this.entry !== null) return addressAsPeer(settings, this.entry);
@@ -47,7 +54,7 @@ export class MemberAddresses {
     return host === null ? null : { ...ownAddress(settings), host };
   }
 
-  /** Returns the address to announce, given the one that the group knows. */
+  /** Returns the address to announce. `known` is this node's address in the current membership. */
   own(known: NodeAddress): NodeAddress {
     const { settings, network } = this.thread;
     if (settings.text('raft-peers') !== '') return this.provenAddress() ?? known;
@@ -56,7 +63,7 @@ export class MemberAddresses {
     return ownAddress(settings, isGone ? used[0] : known.host);
   }
 
-  /** Tries the entries of `raft-peers` for this node and for each member without a link. Call it regularly. */
+  /** Probes the entries of `raft-peers` to find this node and each member without a link. Call it periodically. */
   search(): void {
     const { settings, network, nowMs } = this.thread;
     if (nowMs() < this.searchAtMs) return;
@@ -93,11 +100,11 @@ export class MemberAddresses {
     this.thread.warn(`No entry of raft-peers leads to this server. ${outcome}`);
   }
 
-  /** Calls `found` if this node itself answers at the place. */
+  /** Calls `found` if this node itself responds at the given address. */
   private async probe(host: string, raftPort: number, found: () => void): Promise<void> {
     const { network, id } = this.thread;
     this.openProbes++;
-    // A failure means that the place is another member's, or that its name does not resolve yet.
+    // Ignore failures: the address belongs to another member, or its host name does not resolve yet.
     const frames = await network.port.dial({ id, host, raftPort }, 'call').catch(() => null);
     this.openProbes--;
     frames?.close();
@@ -109,7 +116,7 @@ function isLocal(host: string): boolean {
   try {
     return Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === host));
   } catch {
-    // A sandbox may hide the interfaces. Then the known address stays.
+    // A sandbox may hide the network interfaces. In that case keep the known address.
     return true;
   }
 }

@@ -1,4 +1,4 @@
-/** The Raft port of a node, and the peers of its regions. */
+/** The Raft port of a node, and the Peers implementation for its regions. */
 
 import { listenTcp } from '../../../server/net/listener.ts';
 import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
@@ -19,7 +19,7 @@ export class NodeNetwork {
   readonly port: PeerPort;
   readonly links: PeerLinks;
   private readonly thread: RaftThread;
-  /** The last `append` or `appended` that was sent, by region and addressee. */
+  /** The last `append` or `appended` message sent, by region and receiver. */
   private readonly lastSent = new Map<number, Map<NodeId, Message>>();
   private repeatAtMs = 0;
 
@@ -42,7 +42,7 @@ export class NodeNetwork {
     thread.settings.onChange(() => this.renewTransport());
   }
 
-  /** Creates the transport again, because CONFIG SET may have brought new certificates. */
+  /** Recreates the transport, because CONFIG SET may have changed the TLS certificates. */
   private renewTransport(): void {
     try {
       this.port.transport = transportOf(this.thread.settings);
@@ -82,8 +82,8 @@ export class NodeNetwork {
   }
 
   /**
-   * Repeats the last heartbeats during long work. That is always safe, and keeps the other side from an election or
-   * from stepping down.
+   * Resends the last heartbeats and responses during long synchronous work. Duplicates are always safe, and they
+   * prevent followers from starting an election and the leader from stepping down.
    */
   repeatHeartbeats(): void {
     const { nowMs, timing, regions } = this.thread;
@@ -98,16 +98,16 @@ export class NodeNetwork {
   }
 
   /**
-   * True while the node is stuck, is shutting down, or has no address for the others. It still stores log entries and
-   * votes for others.
+   * True while the node has a stuck thread, is shutting down, or has no address at which other members can reach it. It
+   * still stores log entries and votes for other nodes.
    */
   private get mustNotLead(): boolean {
     return this.thread.isStuck || this.thread.regions.isRetiring || this.thread.addresses.isUnknown;
   }
 
   /**
-   * Sends a message unless it is held back. A stuck leader cannot hand over, as that needs the latches, so it falls
-   * silent and is replaced.
+   * Sends a message, unless it would make or keep this node leader when it must not lead. A stuck leader cannot
+   * transfer leadership, which requires the latches, so it stops sending AppendEntries and is replaced by an election.
    */
   private send(region: number, message: Message): void {
     const { kind } = message;

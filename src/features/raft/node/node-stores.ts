@@ -1,4 +1,4 @@
-/** The stores of all regions of a node, and their limits by the settings. */
+/** The stores of all regions of a node, and their limits as derived from the settings. */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
@@ -12,10 +12,16 @@ import { ThreadDisk } from './thread-disk.ts';
 const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
 /** While space is low, segments are small, so that a snapshot frees nearly all of the log. */
 const SMALL_SEGMENT_BYTES = 2 ** 18;
-/** The disk gets space back by whole segments. */
+/**
+ * The log between two snapshots is split into at least this many segments, because disk space is freed only in whole
+ * segments.
+ */
 const SEGMENTS_PER_SNAPSHOT = 4;
 
-/** Computes its limits anew at each use. `seal` and the sizes cover only the stores that `open` has returned. */
+/**
+ * Opens the stores of a node, and recomputes their limits on each use. `seal` and the sizes cover only the stores
+ * returned by `open`.
+ */
 export class NodeStores implements StoreDeps, RegionLimits {
   readonly disk: ThreadDisk;
   readonly directory: string;
@@ -33,7 +39,7 @@ export class NodeStores implements StoreDeps, RegionLimits {
     this.settings = settings;
   }
 
-  /** Writes the files of a new group with the keys of the RDB file `data`. */
+  /** Writes the files of a new group. `data` is the path of an RDB file with the initial keys, or null. */
   async found(members: Members, data: string | null): Promise<void> {
     const { group } = this.identity;
     const store = new FileStore(this, 0);
@@ -66,7 +72,10 @@ export class NodeStores implements StoreDeps, RegionLimits {
     return this.stores.reduce((sum, store) => sum + store.dataBytes, 0);
   }
 
-  /** The limit grows with the data, so snapshots at most double what is written. */
+  /**
+   * The log growth that triggers a snapshot. It is at least the size of the largest snapshot, so snapshots at most
+   * double the bytes written.
+   */
   get snapshotAfterBytes(): number {
     let bytes = this.settings.number('raft-snapshot-after');
     for (const store of this.stores) bytes = Math.max(bytes, store.snapshotBytes);

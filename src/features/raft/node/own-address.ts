@@ -1,4 +1,4 @@
-/** Where a node listens for the other members, and which address it gives them. */
+/** The address on which a node listens for other members, and the address that it announces to them. */
 
 import { mainPort } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -21,8 +21,8 @@ export function listenOptions(settings: SettingsStore, port: number): ListenOpti
 }
 
 /**
- * Returns the address to announce. `seen` is this node's address on a connection with a member; it counts unless the
- * settings say otherwise.
+ * Returns the address to announce. `seen` is this node's local address on a connection to a member; it is used unless
+ * the settings override it.
  */
 export function ownAddress(settings: SettingsStore, seen = '127.0.0.1'): NodeAddress {
   const bound = settings
@@ -44,8 +44,8 @@ export function listedPeers(settings: SettingsStore): { host: string; port: numb
 }
 
 /**
- * Returns the address to announce if `entry` of `raft-peers` leads to this node. A name stays a name, so it outlives
- * the IP address.
+ * Returns the address to announce, given the `entry` of `raft-peers` that refers to this node. A host name is not
+ * resolved, so it stays valid when the IP address changes.
  */
 export function addressAsPeer(settings: SettingsStore, entry: { host: string; port: number }): NodeAddress {
   return { ...ownAddress(settings), host: settings.text('cluster-announce-ip') || entry.host, port: entry.port };

@@ -1,6 +1,6 @@
 /**
- * The first start with `raft-peers`: asks all peers in rounds, and carries out what `Founding` decides. It waits for as
- * long as it takes.
+ * The first start with `raft-peers`: queries all peers in rounds, and executes the decisions of `Founding`. There is no
+ * timeout.
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
@@ -22,10 +22,10 @@ const ANSWER_MS = 3000;
 export interface PeerSearch {
   readonly host: Host;
   readonly settings: SettingsStore;
-  /** The id must be on disk, because the founder makes it a voter. */
+  /** This node's id. It must already be persisted, because the founder makes it a voter. */
   readonly node: NodeId;
   readonly hasData: boolean;
-  /** Throws RaftStartError if this node does not fit the group. */
+  /** Throws RaftStartError if this node's settings are incompatible with the group. */
   check(group: GroupFacts): void;
   log(text: string): void;
 }
@@ -35,13 +35,16 @@ export type SearchResult =
   | { kind: 'found'; members: Members }
   | { kind: 'accept'; group: GroupFacts; firstMembers?: Members; users?: GroupUsers | undefined };
 
-/** Returns when this node must found the group, or is a member of it. The ports are closed then. */
+/**
+ * Resolves when this node must create the group, has become a member, or cannot join because it has data. The temporary
+ * listeners are closed by then.
+ */
 export async function searchPeers(search: PeerSearch): Promise<SearchResult> {
   const { host, settings, node, hasData } = search;
   const peers = listedPeers(settings);
   const founding = new Founding(node, peers.map(endpointOf), hasData, (entry) => addressAsPeer(settings, peers[entry]));
   const close = await openWaitingPorts(settings, founding, search.log);
-  // The first process of a container ignores signals that it has no handler for.
+  // Install handlers explicitly, because PID 1 of a container ignores signals for which it has no handler.
   const exit = () => host.exit(0, '');
   process.on('SIGTERM', exit).on('SIGINT', exit);
   try {
@@ -56,7 +59,7 @@ export async function searchPeers(search: PeerSearch): Promise<SearchResult> {
   }
 }
 
-/** Returns the result, or the reason to wait. */
+/** Runs one bootstrap round. Returns the result, or a message that explains why the node must keep waiting. */
 async function runRound(search: PeerSearch, founding: Founding): Promise<SearchResult | string> {
   const { settings, node } = search;
   const peers = listedPeers(settings);
@@ -85,7 +88,7 @@ async function askPeer(
   const link = new RespLink(search, peer.host, peer.port, ANSWER_MS);
   const password = settings.text('masterauth') || settings.text('requirepass');
   try {
-    // A peer without a group takes no login, so a refusal counts only if the question is refused, too.
+    // A peer without a group does not accept AUTH, so an AUTH error is reported only if the query also fails.
     const login = password === '' ? '' : await link.call('AUTH', settings.text('masteruser') || 'default', password);
     const reply = await link.callForText('CLUSTER', 'RAFT-JOIN', question);
     if (!reply.startsWith('$')) return { kind: 'silent', reason: (login.startsWith('-') ? login : reply).slice(1) };

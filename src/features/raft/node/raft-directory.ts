@@ -1,6 +1,6 @@
 /**
- * Where Raft keeps its files. This is loaded with Raft off, too, so that such a server refuses the directory of a
- * member.
+ * The location of Raft's files. This module is also loaded when Raft is off, so that such a server can reject a
+ * member's directory.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -11,8 +11,8 @@ export function raftDirectory(dir: string): string {
 }
 
 /**
- * Returns the error for a server without Raft if `dir` has the data of a member, which it would ignore. Otherwise
- * returns null.
+ * Returns the startup error for a server without Raft if `dir` contains a member's data, which that server would
+ * ignore. Otherwise returns null.
  */
 export function refuseMemberData(dir: string): string | null {
   const directory = raftDirectory(dir);

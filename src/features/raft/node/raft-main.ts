@@ -16,7 +16,8 @@ import type { RaftNode } from './raft-node.ts';
 import { prepareRaft } from './raft-start.ts';
 
 /**
- * Finds out who this member is, which decides how the shared memory is made. Ends the server if it cannot be a member.
+ * Determines this member's identity and group, on which the layout of the shared memory depends. Terminates the server
+ * if it cannot be a member.
  */
 export async function startRaft(given: LoadedSettings, host: Host): Promise<MainStart> {
   const { loaded, raft } = await prepareRaft(given, host);
@@ -63,7 +64,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
       await node.start(acceptor, users);
       acceptor.host.watch(users.upkeep());
     },
-    // A worker may be loading shards.
+    // Do not stop workers while a region is incomplete, because a worker may be loading its shards.
     mayEndWorkers: () => !words.isIncomplete,
     handOver: () => node.shutdownStep('retire'),
     cancelStop: () => void node.shutdownStep('resume'),

@@ -1,4 +1,4 @@
-/** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
+/** The acceptor's interface to Raft: starts the Raft thread, forwards requests to it, and stops it. */
 
 import type { Worker } from 'node:worker_threads';
 import { fileIdentity } from '../../../env/file-lock.ts';
@@ -15,13 +15,19 @@ import { VOTE_FILE } from '../store/vote-file.ts';
 import type { UserChanges } from '../users/user-changes.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
 
-/** A disk that hangs must not hold up the shutdown: all that was acknowledged is stored. */
+/**
+ * The timeout of each shutdown step, so that a hanging disk cannot block the shutdown. All acknowledged writes are
+ * already persisted.
+ */
 const SHUTDOWN_STEP_MS = 10_000;
 
-/** Answers each request with a reply in RESP, which is -LOADING until `start` has resolved. */
+/**
+ * The acceptor's handle on the Raft thread. Each request gets a RESP reply, which is -LOADING until `start` has
+ * resolved.
+ */
 export class RaftNode {
   readonly identity: NodeIdentity;
-  /** The first members if this node creates a new group, with the data that the directory has. Otherwise it is null. */
+  /** The initial membership if this node creates a new group from the data in its directory, otherwise null. */
   readonly founds: Members | null;
   readonly directory: string;
   /** True once the directory was removed or replaced. */
@@ -39,8 +45,8 @@ export class RaftNode {
   }
 
   /**
-   * Starts the Raft thread, and waits until its regions are open. The workers must be running, and have loaded the data
-   * of a founder.
+   * Starts the Raft thread, and waits until its regions are open. The workers must be running and, on a founder, must
+   * have loaded the existing data.
    */
   async start(acceptor: Acceptor, users: UserChanges): Promise<void> {
     const { memory, settings, startup, supervisor } = acceptor;
@@ -74,8 +80,8 @@ export class RaftNode {
   }
 
   /**
-   * Makes the disk count as failed if the directory was removed or replaced. Writes to the open logs would still
-   * succeed.
+   * Marks the disk as failed if the Raft directory was removed or replaced. Writes to the open log files would still
+   * succeed, so they cannot detect this.
    */
   checkDirectory(claims: Claims): void {
     if (!this.isOpen || this.hasLostDirectory) return;
@@ -106,7 +112,7 @@ export class RaftNode {
     return this.isOpen ? this.send(request) : '-LOADING Raft is not running yet\r\n';
   }
 
-  /** Lets all regions take a snapshot and shorten their logs. Returns null, or the reason of a failure. */
+  /** Makes all regions take a snapshot and compact their logs. Returns null on success, or the error message. */
   async compactLogs(): Promise<string | null> {
     return /^-\w+ (.*)/.exec(await this.ask({ kind: 'compact' }))?.[1] ?? null;
   }

@@ -1,4 +1,4 @@
-/** What a member must know before the shared memory is created: who it is, and the facts of its group. */
+/** Determines what a member needs before the shared memory is created: its identity and its group's configuration. */
 
 import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -41,14 +41,18 @@ import { searchPeers } from './peer-search.ts';
 import { raftDirectory } from './raft-directory.ts';
 import { RaftNode } from './raft-node.ts';
 
-/** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
+/**
+ * Returns the node, and the settings overridden by the values that the group has fixed. Terminates the server if it
+ * cannot be a member.
+ */
 export async function prepareRaft(
   given: LoadedSettings,
   host: Host,
 ): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
   const settings = new SettingsStore(SettingsStore.create(given.values));
   const startedIn = process.cwd();
-  // This enters `dir`, because the paths of certificates may be relative to it.
+  // Constructing Startup changes the working directory to `dir`, which is needed because certificate paths may be
+  // relative to it.
   const startup = new Startup(settings, host, given.configFile === '');
   try {
     const raft = await findNode(given, settings, host, (text) => startup.log.line('notice', text));
@@ -75,7 +79,7 @@ async function findNode(
     claimsOf(host).takePath('raft', directory) ??
     claimData(settings, host, { feedsKeeper: true });
   if (errorText !== null) throw new RaftStartError(errorText);
-  // Certificates and ports must work before the group hears of this node.
+  // Verify the certificates and ports before this node contacts the group.
   transportOf(settings);
   await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
   await probePort(settings, 'raft-port', raftPort(settings));
@@ -90,7 +94,7 @@ async function findNode(
   if (!founds) refuseOldData(settings);
   prepareNewDirectory(systemFiles, directory);
   storeFirstUsers(systemFiles, directory, undefined);
-  // The identity has the secret of the group.
+  // Restrict the directory to its owner, because the identity file contains the group secret.
   chmodSync(directory, 0o700);
   if (settings.text('raft-peers') !== '') return findAmongPeers(given, settings, host, directory, log);
   if (founds) {
@@ -131,7 +135,8 @@ async function findAmongPeers(
 }
 
 /**
- * Restricts the identity file to its owner. It has the secret of the group, and earlier versions let everybody read it.
+ * Restricts the identity file to its owner. The file contains the group secret, and earlier versions created it
+ * world-readable.
  */
 function protectIdentity(path: string, log: (text: string) => void): void {
   try {
@@ -206,8 +211,8 @@ function fixedSettings({ shards, databases, rules = '' }: GroupFacts) {
 }
 
 /**
- * Throws RaftStartError if a setting disagrees with the group. Settings that are left at their defaults follow the
- * group.
+ * Throws RaftStartError if a setting conflicts with the group's value. Settings left at their defaults take the group's
+ * value.
  */
 function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
   for (const [name, fixed] of fixedSettings(group)) {

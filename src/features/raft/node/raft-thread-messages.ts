@@ -16,34 +16,36 @@ export interface RaftThreadData {
    * identity.
    */
   readonly founding: { readonly members: Members; readonly data: string | null } | null;
-  /** The committed users that this node has stored. */
+  /** The committed ACL users that this node has persisted. */
   readonly users: GroupUsers | undefined;
-  /** The users of its configuration, with which a group begins. */
+  /** The ACL users from this node's configuration, which become the initial users of a group that has none. */
   readonly configuredUsers: UserLines;
 }
 
-/** The reply to `set-users` if nothing was written, and a new list should be made from the newest users. */
+/**
+ * The reply to `set-users` if nothing was written. The caller should rebuild the list from the newest users and retry.
+ */
 export const AGAIN = '-AGAIN\r\n';
 
 export type ThreadRequest =
   | RaftRequest
-  /** The answer comes when the group has users. */
+  /** Replies once the group has committed users. */
   | { kind: 'await-users' }
-  /** The answer comes when these users are committed, or is AGAIN. */
+  /** Replies once these users are committed, or with AGAIN. */
   | { kind: 'set-users'; users: GroupUsers }
-  /** This revision of the users is in force. */
+  /** Reports that this revision of the users is now active on this node. */
   | { kind: 'users-applied'; revision: number }
-  /** The answer comes when the reserve of the disk has given up this many bytes, or cannot. */
+  /** Replies once this many bytes have been released from the disk reserve, or that has proved impossible. */
   | { kind: 'make-room'; bytes: number }
-  /** The directory was removed or replaced: count the disk as failed, and write nothing more there. */
+  /** The directory was removed or replaced: mark the disk as failed, and stop writing to the directory. */
   | { kind: 'lose-directory'; reason: string }
-  /** The answer comes when the regions are open. */
+  /** Replies once the regions are open. */
   | { kind: 'start' }
-  /** A shutdown begins: hand over, and do not lead again. */
+  /** A shutdown is starting: transfer leadership, and do not become leader again. */
   | { kind: 'retire' }
-  /** The shutdown has failed. */
+  /** The shutdown has failed: undo `retire`. */
   | { kind: 'resume' }
-  /** No command changes data any more: finish the last log entries, and store no more. */
+  /** No command modifies data any more: let the last log entries commit, then stop writing. */
   | { kind: 'stop' };
 
 export interface ToRaftThread {
@@ -54,8 +56,8 @@ export interface ToRaftThread {
 export type FromRaftThread =
   /** `reply` is RESP in latin1. */
   | { kind: 'reply'; id: number; reply: string }
-  /** These users are committed. With `isLate` the node was behind, and they may have been so for long. */
+  /** These users are committed. `isLate` means that the node was lagging, so they may have been committed long ago. */
   | { kind: 'users'; users: GroupUsers; isLate: boolean }
   | { kind: 'log'; level: LogLevel; text: string }
-  /** The node cannot go on, and it is no bug. */
+  /** The node cannot continue, and the server must exit with this message. */
   | { kind: 'fatal'; text: string };

@@ -1,4 +1,4 @@
-/** The Raft thread: gives the regions their files, links, data and time. */
+/** The Raft thread: provides the regions with storage, network, state machine and clock. */
 
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
@@ -36,12 +36,12 @@ import { VersionKeeper } from './version-keeper.ts';
 const HEARTBEATS_PER_ELECTION = 8;
 const TICKS_PER_HEARTBEAT = 4;
 const MAX_HEARTBEAT_MS = 100;
-/** Leases hold while no clock is faster or slower by more than this share. chrony slews by 8.3 % at most. */
+/** Leases are safe as long as no clock runs fast or slow by more than this fraction. chrony slews by at most 8.3 %. */
 const CLOCK_DRIFT = 0.1;
 const UPKEEP_MS = 100;
 /**
- * An election would undo a script's writes, so a script may run this long. Nothing else ends an endless script that has
- * written.
+ * A worker that runs a script counts as stuck only after this time, because the resulting election would undo the
+ * script's writes. Nothing else can stop an endless script that has already written.
  */
 const MAX_SCRIPT_MS = 60_000;
 
@@ -64,9 +64,9 @@ export class RaftThread implements RegionHost {
   readonly addresses = new MemberAddresses(this);
   readonly nowMs = systemClock.uptimeMs;
   readonly random = Math.random;
-  /** True while a thread of this process keeps clients waiting (rule "stuck workers"). */
+  /** True while a stuck thread of this process keeps clients waiting (rule "stuck workers"). */
   isStuck = false;
-  /** Why nothing may be written in the directory any more, or null. */
+  /** The reason why the Raft directory may no longer be written, or null. */
   directoryLoss: string | null = null;
   private readonly acceptor: MessagePort;
   private readonly stores: NodeStores;
@@ -114,7 +114,7 @@ export class RaftThread implements RegionHost {
     return new DiskReserve({
       directory: this.data.directory,
       logBytes: () => this.settings.number('raft-reserve'),
-      // A snapshot is seldom larger than the data in memory, or than the files that it replaces.
+      // Estimate: a snapshot is rarely larger than the data in memory, or than the files that it replaces.
       snapshotBytes: () => Math.min(access.liveBytes(), this.stores.dataBytes),
       freeBytes: () => freeBytesOf(this.data.directory),
       nowMs: this.nowMs,
@@ -171,8 +171,8 @@ export class RaftThread implements RegionHost {
   }
 
   /**
-   * Follows the setting. A leader of the first version takes the timeout of the founding for granted, so that one
-   * counts while there may be such a leader.
+   * Applies the setting raft-election-timeout. A leader of group version 1 assumes that all members use the group's
+   * initial timeout, so that value is kept as long as such a leader may exist.
    */
   private followTimeout(): void {
     const { timing, settings } = this;
@@ -189,8 +189,8 @@ export class RaftThread implements RegionHost {
   }
 
   /**
-   * Ticks the regions. After a stall of this thread it skips one tick, because the messages that wait may prevent an
-   * election.
+   * Ticks the regions. After a stall of this thread, skips one tick so that the queued messages are handled first,
+   * because they may prevent an election.
    */
   private tick(): void {
     const nowMs = this.nowMs();

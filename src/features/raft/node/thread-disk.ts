@@ -1,6 +1,7 @@
 /**
- * The disk of the Raft thread. Short writes and fast syncs run on the thread, because the thread pool would double
- * their time. All else runs in the pool, so that heartbeats go on. If the disk becomes slow, it blocks the thread once.
+ * Disk I/O for the Raft thread. Short writes and fast syncs run synchronously, because the thread pool would double
+ * their latency. All other I/O runs in the pool, so that heartbeats continue. When the disk becomes slow, it blocks the
+ * thread only once.
  */
 import fs from 'node:fs';
 import { promisify } from 'node:util';
@@ -33,7 +34,7 @@ async function syncInBackground(fd: number, directory: string | null): Promise<v
   if (directory !== null) await syncDirectoryInPool(directory);
 }
 
-/** Calls `done` of `write` and `sync` either before it returns or later, so callers must be ready for both. */
+/** `write` and `sync` may call `done` synchronously or asynchronously, so callers must handle both. */
 export class ThreadDisk implements StoreDisk {
   readonly files: Files;
   private readonly blocking: StoreDisk;
@@ -51,7 +52,7 @@ export class ThreadDisk implements StoreDisk {
 
   link(from: string, to: string): void {
     if (errorOf(() => fs.linkSync(from, to)) === null) return;
-    // Some file systems have no hard links.
+    // Fall back to copying, because some file systems do not support hard links.
     fs.copyFileSync(from, to);
     const fd = fs.openSync(to, 'r+');
     try {
@@ -78,7 +79,10 @@ export class ThreadDisk implements StoreDisk {
     else syncInBackground(fd, directory).then(() => synced(null), synced);
   }
 
-  /** Measures the time until the returned callback runs. Of the regions' overlapping operations, the first counts. */
+  /**
+   * Measures the time until the returned callback runs. If operations of several regions overlap, only the first is
+   * measured.
+   */
   private measured(done: Done): Done {
     const { waits } = this;
     if (!waits?.begin('consensus_log')) return done;

@@ -1,6 +1,6 @@
 /**
- * The users of the group on the Raft thread: it brings new lists to the leader, and committed ones to the acceptor
- * (../users/README.md).
+ * Replicates the group's ACL users, on the Raft thread: sends new user lists to the leader, and committed lists to the
+ * acceptor (../users/README.md).
  */
 import { pause } from '../../../env/pauses.ts';
 import type { GroupUsers, Members } from '../core/raft-types.ts';
@@ -11,20 +11,23 @@ import { callLeader } from './leader-calls.ts';
 import type { RaftThread } from './raft-thread.ts';
 import { AGAIN } from './raft-thread-messages.ts';
 
-/** These two reasons of the leader say that it has written nothing. They are part of the protocol. */
+/**
+ * These two error messages from the leader mean that nothing was written. They are compared as strings, so they are
+ * part of the protocol.
+ */
 const OUT_OF_DATE = 'the users have changed meanwhile';
 const NOT_LEADER = 'this node is not the leader';
 /** A node counts as behind when its data is older than this many election timeouts. */
 const LATE_ELECTIONS = 2;
 
-/** Commits new lists of users, and follows the committed ones. */
+/** Commits new user lists, and tracks the committed list. */
 export class UserReplication {
   /** The newest users that are known to be committed. */
   committed: GroupUsers | undefined;
-  /** The revision that is in force at this node, or 0. */
+  /** The revision that is active on this node, or 0. */
   applied: number;
   private readonly thread: RaftThread;
-  /** The last call of `follow` has seen all that was committed before this time. */
+  /** The last call of `follow` saw everything that was committed before this time. */
   private freshAtMs = -Infinity;
 
   constructor(thread: RaftThread) {
@@ -37,7 +40,7 @@ export class UserReplication {
     return this.committed?.revision ?? 0;
   }
 
-  /** Passes newly committed users on to the acceptor. Call it often. */
+  /** Forwards newly committed users to the acceptor. Call it frequently. */
   follow(): void {
     const { regions, timing, nowMs } = this.thread;
     const { core, status } = regions.all[0];
@@ -50,8 +53,9 @@ export class UserReplication {
   }
 
   /**
-   * Returns the leader's members with users, or the same object if they need none. The first users are those of the
-   * leader's configuration. After a rescue, the log may have older users than this node has got when it joined.
+   * Returns the leader's membership with users added, or the same object if no change is needed. The initial users come
+   * from the leader's configuration. After a rescue, the log may contain older users than this node received when it
+   * joined; they are replaced.
    */
   completed(members: Members): Members {
     if (!allUnderstand(members, VERSION_WITH_USERS)) return members;
@@ -70,7 +74,10 @@ export class UserReplication {
     );
   }
 
-  /** Commits `users` if they follow the group's present revision. Returns an error reply, AGAIN, or undefined. */
+  /**
+   * Commits `users` if their revision directly follows the group's current revision. Returns an error reply, AGAIN, or
+   * undefined on success.
+   */
   async propose(users: GroupUsers): Promise<string | undefined> {
     const { requests, timing } = this.thread;
     try {
@@ -86,7 +93,7 @@ export class UserReplication {
     await this.untilInForce(users.revision);
   }
 
-  /** Carries out the call `set-users` on the leader. */
+  /** Executes the call `set-users` on the leader. */
   async compareAndSet(users: GroupUsers): Promise<void> {
     let fits = false;
     const change = (members: Members): Members => {
@@ -98,14 +105,14 @@ export class UserReplication {
     this.follow();
   }
 
-  /** Waits until `revision` is in force at this node, for at most an election timeout. */
+  /** Waits until `revision` is active on this node, for at most one election timeout. */
   async confirm(revision: number): Promise<void> {
     await this.thread.requests.until(() => this.applied >= revision, 1);
   }
 
   /**
-   * Gives the connected members an election timeout to put a committed revision in force, so that the client's next
-   * connection finds it anywhere.
+   * Waits up to one election timeout for the connected members to activate a committed revision, so that the client's
+   * next connection sees it on any member.
    */
   private async untilInForce(revision: number): Promise<void> {
     const { network, regions, timing } = this.thread;
@@ -113,7 +120,7 @@ export class UserReplication {
     const calls = linked.map((member) =>
       callLeader(network.port, network.links.member(member.id) ?? member, { kind: 'confirm-users', revision }),
     );
-    // A member that does not answer gets the users with the log.
+    // Failures are ignored: a member that does not respond receives the users through the log.
     await Promise.race([Promise.allSettled([...calls, this.confirm(revision)]), pause(timing.electionMs)]);
   }
 }

@@ -1,15 +1,14 @@
-/**
- * Raises the version of the group at its leader, and keeps older programs away once it is raised (../group-version.ts).
- */
+/** Raises the group version on the leader, and rejects older releases once it is raised (../group-version.ts). */
 import type { Members, NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION, versionOf } from '../group-version.ts';
 import type { RaftThread } from './raft-thread.ts';
 
 /**
- * Runs on the Raft thread, and stores `required` in the identity file. `follow` throws for a version that is too new.
+ * Runs on the Raft thread, and persists `required` in the identity file. `follow` throws if the group version is newer
+ * than this release supports.
  */
 export class VersionKeeper {
-  /** The highest version that this node has had in its log. It refuses programs that do not understand it. */
+  /** The highest group version that has appeared in this node's log. Peers that do not support it are rejected. */
   required: number;
   private readonly thread: RaftThread;
 
@@ -29,7 +28,10 @@ export class VersionKeeper {
     return ids.filter((id) => this.announcedBy(id) > 0 && this.announcedBy(id) < OWN_VERSION);
   }
 
-  /** Takes note of new members in the log of region 0, before this node acknowledges them. */
+  /**
+   * Adopts the group version of a new membership in the log of region 0. Called before this node acknowledges that log
+   * entry.
+   */
   follow(members: Members): void {
     const version = versionOf(members);
     if (version <= this.required) return;
@@ -41,7 +43,7 @@ export class VersionKeeper {
     this.storeFormat();
   }
 
-  /** Call it regularly. */
+  /** Persists the required version and, on the leader, raises the group version if possible. Call it periodically. */
   upkeep(): void {
     const [first] = this.thread.regions.all;
     this.storeFormat();
@@ -50,8 +52,8 @@ export class VersionKeeper {
   }
 
   /**
-   * Returns the members with the highest version that all have announced and with what that version adds, or the same
-   * object if they have both.
+   * Returns the membership with the highest version that all members have announced, plus the data that this version
+   * adds (users). Returns the same object if nothing changes.
    */
   private raised(members: Members): Members {
     const version = Math.min(OWN_VERSION, ...members.nodes.map(({ id }) => this.announcedBy(id)));

@@ -1,7 +1,7 @@
 /**
- * The ports of a node that has no group yet. The server cannot start before it knows the shards and the hash key of its
- * group. Until then this file answers the peers and the health checks, so that no supervisor takes the wait for a hang.
- * It shows no secret, and asks for no password.
+ * Temporary listeners for a node that has no group yet. The server cannot start before it knows its group's shard count
+ * and hash key. Until then these listeners answer peers and health checks, so that a supervisor does not mistake the
+ * wait for a hang. They expose no secret and require no password.
  */
 import { createServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
@@ -54,7 +54,7 @@ function serveCommands(socket: Socket, founding: Founding): void {
   socket.resume();
 }
 
-/** Starts TLS. Clients need a certificate if they will need one when the server runs. */
+/** Starts TLS on a socket. Requires a client certificate if the running server will require one. */
 function secured(raw: Socket, settings: SettingsStore, authSetting: SettingName): Socket {
   const context = new ServerContext(readTlsMaterial(settings));
   const socket = acceptCheckedTls(raw, context, settings.text(authSetting) === 'yes');

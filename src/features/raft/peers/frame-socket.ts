@@ -1,8 +1,8 @@
 /**
- * A connection between members: frames of a length, a type and a body.
+ * A framed connection between members. Each frame consists of a length, a type and a body.
  *
- * Each side pings when it has nothing to send, and closes the connection when the other is silent. TCP alone would take
- * minutes to give up, and its growing pauses would delay the first messages after a partition.
+ * Each side sends pings while idle, and closes the connection if the other side stays silent. TCP alone would take
+ * minutes to time out, and its retransmission backoff would delay the first messages after a partition.
  */
 
 import type { Socket } from 'node:net';
@@ -10,7 +10,7 @@ import Denque from 'denque';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { BadMessageError } from '../message-codec.ts';
 
-/** `long` announces the length of a message that comes in frames of the type `piece`. */
+/** The frame types. A `long` frame announces the length of a message that follows in fragments of the type `piece`. */
 export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4 } as const;
 export const MAX_FRAME_BYTES = 256 * 1024;
 const HEADER_BYTES = 5;
@@ -19,7 +19,8 @@ const CHECK_MS = 250;
 type OnFrame = (type: number, body: Buffer) => void;
 
 /**
- * Sends and receives frames on a socket. Callers take frames one by one with `next`, or all further ones with `follow`.
+ * Sends and receives frames on a socket. Callers read frames one at a time with `next`, or subscribe to all further
+ * frames with `follow`.
  */
 export class FrameSocket {
   readonly socket: Socket;
@@ -27,12 +28,15 @@ export class FrameSocket {
   readonly closed: Promise<string>;
   /** Why the connection was closed, or null while it is open. */
   reason: string | null = null;
-  /** The highest version of a group that the other side understands. The handshake sets it. */
+  /** The highest group version that the peer supports. Set by the handshake. */
   peerVersion = 0;
   private readonly resolveClosed: (reason: string) => void;
   private readonly timer = setInterval(() => this.check(), CHECK_MS);
   private timeoutMs: number;
-  /** Counts checks, not time: while this thread stands still, it cannot hear the other side. */
+  /**
+   * The time without input, counted in timer ticks instead of elapsed time, because this thread cannot receive anything
+   * while it is stalled.
+   */
   private silentMs = 0;
   private hasSent = false;
   private isTrusted = false;
@@ -59,7 +63,7 @@ export class FrameSocket {
     socket.resume();
   }
 
-  /** Ends the handshake. From now on the other side may be silent for `timeoutMs`. */
+  /** Marks the handshake as complete. From now on the connection closes after `timeoutMs` without input. */
   trust(timeoutMs: number): void {
     this.isTrusted = true;
     this.timeoutMs = timeoutMs;
@@ -105,7 +109,7 @@ export class FrameSocket {
     for (let left = this.unread.length; left > 0; left--) this.deliver(...this.unread.shift()!);
   }
 
-  /** Tells the other side why it should close the connection. Closing it here could discard the text. */
+  /** Sends an error, after which the peer closes the connection. Closing it here could discard the error message. */
   refuse(errorText: string): void {
     // The name of the field is part of the protocol.
     this.sendJson({ problem: errorText });
@@ -131,7 +135,8 @@ export class FrameSocket {
     if (this.isTrusted) this.silentMs = 0;
     else if (this.socket.bytesRead > this.maxUntrustedBytes) return this.close('the handshake is too long');
     const { input } = this;
-    // A stranger gets memory only for the bytes that it has sent.
+    // Preallocate only for a trusted peer: an unauthenticated peer gets memory only for the bytes that it has actually
+    // sent.
     input.add(chunk, this.isTrusted ? this.neededBytes : 0);
     while (this.reason === null) {
       const { buf, start } = input;

@@ -1,10 +1,11 @@
 /**
- * Begins a connection between members. Both sides prove that they know the secret of the group, without sending it.
+ * The handshake between members: mutual HMAC challenge-response authentication with the group secret, which is never
+ * sent.
  *
  *   caller: hello with a nonce ─► callee: a nonce ─► caller: proof ─► callee: proof
  *
- * Each side sends `maxVersion` with its nonce (../group-version.ts). Programs of the first version do not send it, and
- * ignore it.
+ * Each side sends `maxVersion` with its nonce (../group-version.ts). Releases of group version 1 neither send nor read
+ * it.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { randomHex } from '../../../env/random.ts';
@@ -14,8 +15,8 @@ import type { GroupFacts } from '../store/node-identity.ts';
 import type { FrameSocket } from './frame-socket.ts';
 
 /**
- * The version of the handshake itself. Every program refuses another one, so it does not follow the version of the
- * group.
+ * The version of the handshake itself. Every release rejects any other value, so it is independent of the group
+ * version.
  */
 const VERSION = 1;
 const NONCE_BYTES = 16;
@@ -26,9 +27,9 @@ export type Purpose = 'link' | 'snapshot' | 'call';
 export interface Credentials {
   readonly group: Pick<GroupFacts, 'id' | 'secret' | 'electionMs'>;
   readonly node: NodeId;
-  /** Returns the version that the other side must understand. Without it, any version will do. */
+  /** Returns the group version that the peer must support. If this method is absent, any version is accepted. */
   requiredVersion?(): number;
-  /** Returns the node's own election timeout. Without it, that of the group counts. */
+  /** Returns the node's own election timeout. If this method is absent, the group's timeout is used. */
   electionMs?(): number;
 }
 
@@ -62,7 +63,10 @@ async function expectProof(frames: FrameSocket, wanted: string): Promise<void> {
     throw new Error('the secrets of the group differ');
 }
 
-/** Does the caller's side, and sets `frames.peerVersion`. Rejects if the secrets differ or the callee is too old. */
+/**
+ * Performs the caller's side of the handshake, and sets `frames.peerVersion`. Rejects if the secrets differ or the
+ * callee's version is too old.
+ */
 export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, purpose: Purpose): Promise<void> {
   const hello: Hello = {
     version: VERSION,
@@ -78,13 +82,14 @@ export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, p
   checkedVersion(own, to, maxVersion);
   frames.sendJson({ proof: proofOf(own, 'caller', hello, nonce) });
   await expectProof(frames, proofOf(own, 'callee', hello, nonce));
-  // The version of the group may have risen meanwhile.
+  // Check again, because the group version may have increased during the handshake.
   frames.peerVersion = checkedVersion(own, to, maxVersion);
 }
 
 /**
- * Does the callee's side, sets `frames.peerVersion`, and returns the caller's hello. Rejects if that names another
- * protocol, group or node, if the secrets differ, or if the caller is too old.
+ * Performs the callee's side of the handshake, sets `frames.peerVersion`, and returns the caller's hello. Rejects if
+ * the hello names another protocol version, group or node, if the secrets differ, or if the caller's version is too
+ * old.
  */
 export async function answerGreeting(frames: FrameSocket, own: Credentials): Promise<Hello> {
   const hello = await frames.nextJson<Hello>();

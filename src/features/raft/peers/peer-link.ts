@@ -1,8 +1,8 @@
 /**
- * Raft's messages of all regions between two nodes, in both directions.
+ * Carries the Raft messages of all regions between two nodes, in both directions.
  *
- * Log entries keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other
- * messages overtake them, so a log entry of a gigabyte causes no election.
+ * Log entries are sent in order. If they are large or the network is slow, they are queued here and sent in fragments.
+ * All other messages bypass that queue, so even a gigabyte-sized log entry does not cause an election.
  */
 import Denque from 'denque';
 import { newPooledBuffer, requireRoom } from '../../../../native-free-shm/system-room.ts';
@@ -10,9 +10,12 @@ import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
-/** If more bytes than this wait, further log entries are dropped. The leader finds the gap by its next heartbeat. */
+/**
+ * If more bytes than this are queued, further log entries are dropped. The leader detects the gap with its next
+ * heartbeat.
+ */
 const MAX_WAITING_BYTES = 64 * 2 ** 20;
-/** Other work of the thread comes between bursts of this many pieces. */
+/** The thread yields to the event loop after sending this many fragments. */
 const BURST_PIECES = 8;
 const LENGTH_BYTES = 6;
 
@@ -25,7 +28,7 @@ interface WaitingFrame {
   bytes: number;
 }
 
-/** Returns the message as a heartbeat that fits every log. */
+/** Returns the message as a heartbeat with previous index 0, which matches any log. */
 export function heartbeatOf(message: Append): Append {
   return { ...message, entries: [], previousIndex: 0, previousTerm: 0 };
 }
@@ -49,7 +52,10 @@ function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generato
   if (piece.bytes > 0) yield piece;
 }
 
-/** Needs a socket whose handshake is done, and delivers from `listen` on. It drops log entries while 64 MiB wait. */
+/**
+ * A link over a socket whose handshake is complete. Delivers messages once `listen` is called. Drops log entries while
+ * more than 64 MiB are queued.
+ */
 export class PeerLink {
   readonly frames: FrameSocket;
   private readonly peer: NodeId;
@@ -73,7 +79,8 @@ export class PeerLink {
   send(region: number, message: Message): void {
     const { frames, waiting } = this;
     const hasEntries = message.kind === 'append' && message.entries.length > 0;
-    // A heartbeat must not name a log entry that it overtakes: the follower would ask for it again.
+    // A heartbeat must not refer to a queued log entry that it overtakes, or the follower would request that log entry
+    // again.
     if (message.kind === 'append' && !hasEntries && waiting.toArray().some((frame) => frame.region === region))
       message = heartbeatOf(message);
     const parts = encodeMessage(region, message);
@@ -82,14 +89,14 @@ export class PeerLink {
     const wasIdle = waiting.length === 0;
     if (!hasEntries || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
-    // The leader counts this message as a heartbeat, but it may take long to arrive.
+    // Send a separate heartbeat now: the leader counts this message as a heartbeat, but it may take long to arrive.
     this.send(region, heartbeatOf(message as Append));
     if (this.waitingBytes > MAX_WAITING_BYTES) return;
     for (const frame of inPieces(region, parts, bytes)) {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;
     }
-    // Sending waits for the end of this turn: a full socket would hold back the heartbeats between slices
+    // Defer sending until this turn has ended: a full socket buffer would delay the heartbeats sent between slices
     // (src/features/raft/long-work.ts).
     if (wasIdle) setImmediate(() => this.sendWaiting());
   }
@@ -120,7 +127,7 @@ export class PeerLink {
 
   private expectLong(bytes: number): void {
     try {
-      // Applying the log entries of the message takes another copy, which cannot be refused.
+      // Require twice the size, because applying the log entries needs a second copy, whose allocation must not fail.
       requireRoom(2 * bytes);
       this.long = newPooledBuffer(bytes);
       this.longBytes = 0;

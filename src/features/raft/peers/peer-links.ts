@@ -1,6 +1,7 @@
 /**
- * Keeps a link to every other member. Either side may open it, so a node can answer a leader that it does not know yet,
- * and a node with a new address finds its group. Messages for a node without a link are dropped.
+ * Maintains a link to every other member. Either side may open the link, so a node can respond to a leader that is not
+ * in its membership yet, and a node with a new address can find its group. Messages to a node without a link are
+ * dropped.
  */
 import type { Member, Members, Message, NodeId } from '../core/raft-types.ts';
 import type { FrameSocket } from './frame-socket.ts';
@@ -10,11 +11,11 @@ import type { PeerPort } from './peer-port.ts';
 type Place = Pick<Member, 'host' | 'raftPort'>;
 
 class Peer {
-  /** There are two links if both sides have dialed at the same time. Messages take the last, which is the newest. */
+  /** There are two links if both sides dialed at the same time. Messages are sent on the last, newest link. */
   links: PeerLink[] = [];
   isDialing = false;
   isSearching = false;
-  /** Where `search` has found the peer, while that link is open. */
+  /** The address at which `search` found the peer, as long as that link is open. */
   place: Place | null = null;
   /** The last line that was logged about this peer. */
   state = '';
@@ -38,7 +39,7 @@ export class PeerLinks {
 
   setMembers(region: number, members: Members): void {
     this.members[region] = members;
-    // Region 0 comes last, so that it wins: it learns a new address first.
+    // Reverse the order so that the addresses of region 0 take precedence: it learns of a new address first.
     const all = this.members.flatMap(({ nodes }) => nodes).reverse();
     this.addresses = new Map(all.map((member) => [member.id, member]));
     this.dialMissing();
@@ -57,8 +58,8 @@ export class PeerLinks {
   }
 
   /**
-   * Dials the members that have no link at other places than their addresses. Most places have another node, so
-   * failures are not logged.
+   * Dials each member without a link at the alternative addresses returned by `placesOf`. Most of those addresses
+   * belong to other nodes, so failures are not logged.
    */
   search(placesOf: (member: Member) => Place[]): void {
     for (const member of this.addresses.values()) {
@@ -95,7 +96,7 @@ export class PeerLinks {
       if (frames.peerVersion < version) frames.close(`it does not know version ${version}`);
   }
 
-  /** Returns the members that this node has tried to reach in vain. */
+  /** Returns the members to which a connection attempt has failed or the link was lost. */
   unreachable(): NodeId[] {
     return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');
   }

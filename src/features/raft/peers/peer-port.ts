@@ -6,13 +6,13 @@ import { FrameSocket } from './frame-socket.ts';
 import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';
 
 /**
- * Limits the unfinished handshakes, which use file descriptors. The oldest is closed first, so strangers cannot keep a
- * member out by waiting.
+ * Limits the number of pending handshakes, which use file descriptors. The oldest is closed first, so unauthenticated
+ * peers cannot lock out a member by idling.
  */
 const MAX_STRANGERS = 64;
 const MAX_STRANGER_BYTES = 32 * 1024;
 const MIN_LINK_TIMEOUT_MS = 1250;
-/** The timeout for everything that costs more to begin again than a link does. */
+/** The timeout for snapshots, calls and incoming handshakes, which are more expensive to restart than a link. */
 const LONG_TIMEOUT_MS = 10_000;
 
 export type Callee = Pick<Member, 'id' | 'host' | 'raftPort'>;

@@ -1,7 +1,8 @@
 /**
- * Sends a snapshot file over a connection of its own. The thread pool reads, writes and syncs it, so heartbeats go on.
+ * Transfers a snapshot file (InstallSnapshot) over a dedicated connection. The file is read, written and synced in the
+ * thread pool, so heartbeats continue.
  *
- *   sender: offer and length ─► pieces, each confirmed when it is written ─► checksum ─► receiver: synced
+ *   sender: offer and length ─► chunks, each acknowledged once written ─► checksum ─► receiver: synced
  */
 import { createReadStream, fstatSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -13,11 +14,11 @@ import type { SnapshotOffer } from '../core/raft-types.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
 /**
- * The max number of unconfirmed pieces. This bounds the receiver's memory, and the queues in the network that
+ * The maximum number of unacknowledged chunks. This bounds the receiver's memory, and the network queues that
  * heartbeats share.
  */
 const WINDOW = 16;
-/** One sync of the whole file would hold up the syncs of the logs. */
+/** The receiver syncs periodically, because a single sync of the whole file would delay the syncs of the logs. */
 const SYNC_EVERY_PIECES = 64;
 const RDB_SUM_BYTES = 8;
 
@@ -28,8 +29,8 @@ export interface SnapshotNotice {
 }
 
 /**
- * Yields the pieces of an RDB file, then throws DamageError if it is damaged: the receiver would drop its own files for
- * one that it cannot load.
+ * Yields the chunks of an RDB file, then throws DamageError if its checksum is wrong. Otherwise the receiver would
+ * replace its own files with a snapshot that it cannot load.
  */
 async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
   const crc = new Crc64();
@@ -39,7 +40,7 @@ async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncG
     end = Buffer.concat([end, piece.subarray(-RDB_SUM_BYTES)]).subarray(-RDB_SUM_BYTES);
     yield piece;
   }
-  // Bytes that end with their own checksum have the checksum 0. With `rdbchecksum no` a file ends with zeros.
+  // The CRC of data followed by its own CRC is 0. With `rdbchecksum no`, the file ends with zeros instead.
   const fits = (crc.low | crc.high) === 0 || end.every((byte) => byte === 0);
   if (!fits || end.length < RDB_SUM_BYTES) throw new DamageError(path, 0, 'the checksum is wrong', 'Check the disk.');
 }
@@ -75,7 +76,10 @@ export async function sendSnapshot(
   }
 }
 
-/** Writes and syncs the file that a notice has announced. The caller sends the last answer, or removes the file. */
+/**
+ * Receives, writes and syncs the file announced by a SnapshotNotice. The caller must send the final response, or remove
+ * the file on failure.
+ */
 export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, path: string): Promise<void> {
   const file = await open(path, 'wx', dataPermissions(path));
   try {

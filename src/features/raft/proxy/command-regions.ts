@@ -13,7 +13,7 @@ import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 
-/** Serves one worker. It also keeps `sharesKeyspace` of the gate equal to `redirects` when the settings change. */
+/** One instance per worker. Also keeps the gate's `sharesKeyspace` equal to `redirects` when the settings change. */
 export class CommandRegions {
   /** True if the setting raft-redirect is `moved`. */
   redirects = false;
@@ -30,7 +30,10 @@ export class CommandRegions {
     });
   }
 
-  /** Returns HERE, or a region that this node cannot serve now. `bits` is the state of the server. */
+  /**
+   * Returns HERE if the command can run on this node, or else the region whose leader must run it. `bits` is the
+   * server's state word.
+   */
   find(
     session: Session,
     requests: LeaderRequests | undefined,
@@ -40,16 +43,18 @@ export class CommandRegions {
     bits: number,
   ): number {
     if (route < ROUTE.data || route === ROUTE.subscribe) return HERE;
-    // SCRIPT KILL is meant for a slow script of this node.
+    // While a script is busy on this node, run the command here, because SCRIPT KILL is meant for that script.
     if (route >= ROUTE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(route);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
     const { readMode } = raftClient(session);
-    // A stale read after WATCH would miss a change that EXEC does not see either.
+    // Disable follower reads during WATCH or a snapshot: a stale read after WATCH could miss a change that EXEC does
+    // not detect either.
     if (isBound || route === ROUTE.watch) raftClient(session).readMode = READ_MODE.standard;
     const region = this.gate.admit(session, command, args);
     raftClient(session).readMode = readMode;
     if (region >= 0) return region;
-    // This also holds for CROSSSLOT, which the node with the watch then answers.
+    // With an open watch or snapshot at another node, send the command there. This includes commands that fail with
+    // CROSSSLOT, which that node then reports.
     return isBound && !this.leads(requests.region) ? requests.region : HERE;
   }
 
@@ -59,7 +64,8 @@ export class CommandRegions {
 
   private withoutKeys(route: number): number {
     const { regionOfShard } = this.raft;
-    // The leader of region 0 may not know yet what this node has committed in another region.
+    // With MOVED redirects, run CLIENT TOKEN here: the leader of region 0 may not know yet what this node has committed
+    // in another region.
     if (this.redirects && route === ROUTE.token) return HERE;
     if (this.redirects) return regionOfShard.some((region) => this.leads(region)) ? HERE : 0;
     if (route === ROUTE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;

@@ -1,6 +1,6 @@
 /**
- * Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED.
- * See README.md.
+ * Intercepts each command before the dispatcher, and decides whether it runs locally, waits, is forwarded to the
+ * leader, or gets a MOVED reply. See README.md.
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
@@ -34,7 +34,7 @@ import { CHANGES, RelayedClient } from './relayed-client.ts';
 const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
 const RETRY_MS = 50;
-/** The interval for polling, because nobody wakes the worker when a log entry is applied or committed. */
+/** The polling interval. Polling is needed because the worker is not woken when a log entry is applied or committed. */
 const POLL_MS = 1;
 const PIPELINE_FAILS_MS = 20;
 
@@ -68,12 +68,12 @@ export class CommandRelay implements Relay {
     });
   }
 
-  /** Lets waiting clients go on if the group has changed. It is called whenever the worker is woken. */
+  /** Resumes waiting clients if a leader, mode or membership has changed. Called whenever the worker is woken. */
   markChanges(): void {
     if (this.changes.take()) this.sweep(true);
   }
 
-  /** Connects subscribers to members that are back, and forgets clients that need nothing any more. */
+  /** Reconnects subscribers to members that are reachable again, and releases the relay state of idle clients. */
   sweep(hasChanged = false): void {
     for (const client of this.clients.values()) {
       client.subscriptions?.connect();
@@ -89,7 +89,7 @@ export class CommandRelay implements Relay {
     const { relayed, linkState } = raftClient(session);
     const isUsual = (bits & STATE.asksPlacement) === 0 && relayed === null && linkState !== LINK_STATE.refused;
     if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
-    // The dispatcher refuses all commands of a replica but REPLCONF, so none may go to the leader.
+    // Never forward a replica's commands: the dispatcher rejects all of them except REPLCONF.
     if (this.isSubscribing || session.readsStream) return RUN;
     const client = this.clients.get(session);
     const outcome = this.decide(session, client, command, args, bits);
@@ -101,8 +101,8 @@ export class CommandRelay implements Relay {
   }
 
   /**
-   * Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave
-   * this node.
+   * Handles a command that the gate has not admitted: either the region's state has changed since `take`, or the
+   * command must not be forwarded.
    */
   retry(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     if (this.routes[command.id] === ROUTE.local) return this.refuse(session, command, ONLY_AT_LEADER);
@@ -111,7 +111,7 @@ export class CommandRelay implements Relay {
 
   openTunnel(session: Session, commands: readonly (readonly string[])[]): StreamTunnel | null {
     const leader = leaderOf(this.raft);
-    // A link is never passed on, so there are no chains or loops.
+    // A relay link is never forwarded again, so there are no chains or loops.
     const isLink = raftClient(session).linkState !== LINK_STATE.none;
     if (leader === null || leader.id === ownId(this.raft) || isLink) return null;
     return new LeaderTunnel(this.worker, session, leader, commands);
@@ -164,7 +164,10 @@ export class CommandRelay implements Relay {
     return this.raft.regions[region].status[STATUS.leader];
   }
 
-  /** Keeps a command from ignoring a watch or snapshot that is held at another node. Returns RUN if it may go on. */
+  /**
+   * Prevents a command from ignoring a WATCH or snapshot that is held on another node or was lost. Returns RUN if the
+   * command may proceed.
+   */
   private checkHeldState(
     session: Session,
     client: RelayedClient | undefined,
@@ -212,8 +215,8 @@ export class CommandRelay implements Relay {
   }
 
   /**
-   * Returns true during an election. SYNC and PSYNC also wait while this node begins or stops to lead, because they
-   * need its data.
+   * Returns true during an election. SYNC and PSYNC also wait while this node is gaining or giving up leadership,
+   * because they need its data.
    */
   private lacksLeader({ fullName }: CommandInfo): boolean {
     const { raft } = this;
@@ -222,8 +225,8 @@ export class CommandRelay implements Relay {
   }
 
   /**
-   * Returns true if this node's commit indexes cover the connection's writes. Those of a follower lag, and those of a
-   * new region begin at 0.
+   * Returns true if this node's commit indexes cover the connection's writes. A follower's commit index lags, and a new
+   * region's commit index starts at 0.
    */
   private knowsCommits(session: Session, client: RelayedClient): boolean {
     const wroteOnlyHere = !raftClient(session).hasUsedOtherNode && raftClient(session).linkState === LINK_STATE.none;
@@ -234,8 +237,8 @@ export class CommandRelay implements Relay {
   }
 
   /**
-   * Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other
-   * members.
+   * Runs a subscribe command. The client must receive every message published after the reply, so the reply is delayed
+   * until the other members have confirmed the subscription.
    */
   private subscribe(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     const { reply, dispatcher } = this.worker;
@@ -283,7 +286,10 @@ export class CommandRelay implements Relay {
     }
   }
 
-  /** Returns true if a read AFTER a token should wait for this follower, because it is in touch with the leader. */
+  /**
+   * Returns true if a read with CLIENT CONSISTENCY AFTER should wait for this follower to catch up, because the
+   * follower's data is recent.
+   */
   private catchesUp(session: Session, client: RelayedClient, command: CommandInfo, region: number): boolean {
     if (raftClient(session).readMode !== READ_MODE.after || this.routes[command.id] !== ROUTE.data || !client.isNeutral)
       return false;
@@ -328,15 +334,15 @@ export class CommandRelay implements Relay {
 
   private refuse(session: Session, command: CommandInfo, error: string): typeof RUN | DispatchResult {
     const { dispatcher, reply } = this.worker;
-    // Cluster clients must see these codes, not EXECABORT.
+    // Send these errors unwrapped for EXEC, because cluster clients must see their codes instead of EXECABORT.
     const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);
     if (isBare) session.leave();
     return dispatcher.replies.refuse(session, isBare ? null : command, error, reply.pos);
   }
 
   /**
-   * Answers a link with NOTLEADER. A link is never passed on, so there are no chains or loops. Its node finds the
-   * leader.
+   * Replies NOTLEADER on a relay link. A link is never forwarded again, so there are no chains or loops; the client's
+   * own node finds the leader.
    */
   private refuseLink(session: Session): typeof RUN | DispatchResult {
     raftClient(session).linkState = LINK_STATE.refused;

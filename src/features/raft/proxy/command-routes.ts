@@ -1,23 +1,26 @@
 /**
- * Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG,
- * SHUTDOWN, ACL, INFO …
+ * Determines which member runs a command. Commands that are not listed here and access no data run on the client's
+ * node: CONFIG, SHUTDOWN, ACL, INFO …
  */
 
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 
-/** From `subscribe` on, the relay has work even at a node that leads all regions. */
+/** The routes. Values from `subscribe` upwards need handling by the relay even on a node that leads all regions. */
 export const ROUTE = {
   local: 0,
-  /** The command runs locally, but waits for an election, because clients use it to find the leader. */
+  /**
+   * The command runs locally, but waits until a running election has finished, because clients use it to find the
+   * leader.
+   */
   discovery: 1,
-  /** The region gate decides. */
+  /** The command accesses data, and the region gate decides where it runs. */
   data: 2,
   /** The command uses data, but never runs at a follower. */
   watch: 3,
   snapshot: 4,
   leader: 5,
-  /** The command runs at the leader, and also here for the scripts that read at this node. */
+  /** The command runs on the leader and also locally, so that read-only scripts can run on this node. */
   both: 6,
   subscribe: 7,
   token: 8,
@@ -33,10 +36,10 @@ const NAMED: readonly [route: number, names: RegExp][] = [
   [ROUTE.token, /^client\|token$/],
 ];
 const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
-/** Local commands that mean the same at the leader, inside a transaction. */
+/** Local commands that have the same effect on the leader, so a transaction that contains them may be forwarded. */
 const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
 
-/** Returns one of ROUTE. It tests the name with regular expressions, so callers should keep the result. */
+/** Returns a ROUTE value. Matches the command name against regular expressions, so callers should cache the result. */
 export function routeOf(command: CommandInfo): number {
   const named = NAMED.find(([, names]) => names.test(command.fullName));
   if (named !== undefined) return named[0];
@@ -45,7 +48,10 @@ export function routeOf(command: CommandInfo): number {
   return command.spec.showsStream || AT_LEADER.test(command.fullName) ? ROUTE.leader : ROUTE.local;
 }
 
-/** Returns true if a transaction with this command may be passed on to the leader. `route` is that of `routeOf`. */
+/**
+ * Returns true if a transaction that contains this command may be forwarded to the leader. `route` is the result of
+ * `routeOf`.
+ */
 export function mayLeaveInTransaction(command: CommandInfo, route: number): boolean {
   return (route >= ROUTE.data && route <= ROUTE.both) || ANYWHERE.test(command.fullName);
 }

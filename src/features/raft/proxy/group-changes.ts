@@ -1,4 +1,4 @@
-/** Notices changes of leaders, modes and members, and tells the worker's Sentinel clients of a new leader. */
+/** Detects changes of leaders, modes and membership, and notifies the worker's Sentinel clients of a new leader. */
 
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -8,11 +8,11 @@ import { raftClient } from '../raft-client.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 
-/** Serves one worker, and notices a change only when `take` is called. */
+/** One instance per worker. Changes are detected only by polling with `take`. */
 export class GroupChanges {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
-  /** The last seen leader, mode, and version of the description of each region. */
+  /** Three values per region, as last seen: the leader, the mode, and the version of the description. */
   private readonly seen: Float64Array;
   private timer: Timer | null = null;
   /** The last known leader of region 0. */
@@ -45,9 +45,9 @@ export class GroupChanges {
   }
 
   /**
-   * Schedules `+switch-master` for a new leader. It comes one election timeout late, and only to connections from
-   * before the change. Clients that waited for the election have found the leader by then. ioredis gives up for good if
-   * it gets the message while it asks for the master.
+   * Schedules `+switch-master` for a new leader. The message is delayed by one election timeout and sent only to
+   * connections opened before the change. Clients that waited for the election have found the leader by then. ioredis
+   * fails permanently if it receives the message while it is looking up the master.
    */
   private recordMaster(): void {
     const { host, settings, server } = this.worker;
@@ -66,7 +66,7 @@ export class GroupChanges {
     const text = [settings.text('raft-name'), before.host, before.port, master.host, master.port].join(' ');
     pushes.announce('+switch-master', text, ({ id }) => {
       const session = clients.find(id);
-      // Clients of other members hear it from their own node.
+      // Skip relay links: clients of other members get the message from their own node.
       return session !== null && raftClient(session).linkState === LINK_STATE.none && session.createdMs <= changedMs;
     });
   }

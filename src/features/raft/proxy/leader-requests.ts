@@ -1,12 +1,14 @@
 /**
- * Brings the requests of one client to the leader, and the replies back, over changes of leader.
+ * Forwards one client's requests to the leader and returns the replies, across leader changes.
  *
- * Invariant 1: a request that may write is sent again only if the member has said that it did not run it
- *              (rule "a write is passed on once").
- * Invariant 2: each request gets exactly one reply, in order. No request is sent again after a later write may have
- *              run.
- * Invariant 3: the state of the session does not change while there are requests, because local commands wait for their
- *              end.
+ * Invariant 1: a request that may write is resent only if the member has confirmed that it did not execute the request
+ * (rule "a write is passed on once").
+ *
+ * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write may have
+ * executed.
+ *
+ * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
+ * to complete.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
@@ -22,38 +24,44 @@ import { REQUEST, RequestQueue } from './request-queue.ts';
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
   'SNAPSHOT The snapshot of this connection was lost with its leader. End it by CLIENT SNAPSHOT OFF';
-/** The error for EXEC with CLIENT ONCE. A null reply would deny that an earlier attempt has run. */
+/**
+ * The error for EXEC with CLIENT ONCE after its watch was lost. A null reply would wrongly claim that no earlier
+ * attempt has executed.
+ */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
 const UNKNOWN = 'UNKNOWN The leader was lost before it replied. The command may or may not have taken effect';
 const TRY_AGAIN = 'TRYAGAIN The leader was lost before it replied. The command had no effect';
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
 const RETRY_MS = 25;
-/** A former leader has at least this time for its last replies. */
+/** The minimum grace period in which a former leader can send its last replies. */
 const MIN_GRACE_MS = 1000;
 /**
- * What remains of that time once Raft has lost its own connection to that member: for replies that are on their way.
+ * The shorter grace period, for replies already in transit, once Raft has lost its own connection to the former leader.
  */
 const UNREACHABLE_GRACE_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 const NEVER = Number.POSITIVE_INFINITY;
 const PUSH = 62;
 
-/** State that only the leader has. */
+/** The status of session state (a WATCH or a snapshot) that exists only on the leader. */
 type Held = 'none' | 'open' | 'lost';
 
-/** Has at most one link, opened on demand. Requests that find no leader within raft-wait fail with NO_LEADER. */
+/**
+ * The forwarded requests of one client. Uses at most one link, opened on demand. Requests that find no leader within
+ * raft-wait fail with NO_LEADER.
+ */
 export class LeaderRequests implements LinkEvents {
   readonly queue: RequestQueue;
   /** The requests go to the leader of this region. */
   region = 0;
   watch: Held = 'none';
   snapshot: Held = 'none';
-  /** True if a local command has run since the link got the state. */
+  /** True if a local command has run since the session state was last sent on the link. */
   mayHaveChanged = false;
   /**
-   * Describes the first request if it is a transaction: how many commands the client has seen QUEUED already, and the
-   * database that it selects.
+   * Describes the first request if it is a transaction: the number of commands for which the client has already
+   * received QUEUED, and the database that it selects (-1 if none).
    */
   transaction: { readonly commands: number; readonly db: number } | null = null;
   /** True if the last request is the step has-snapshot. */
@@ -64,26 +72,29 @@ export class LeaderRequests implements LinkEvents {
   private link: MemberLink | null = null;
   private lastTried = NOBODY;
   private isLinkUsed = false;
-  /** The link may bring invalidations of BCAST tracking, even if the client has changed its mode since. */
+  /**
+   * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
+   * mode.
+   */
   private hasBroadcast = false;
   private queuedReplies = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
   /**
-   * Three uptimes in ms: since when requests find no leader, since when a former leader is silent, and when the next
-   * link may open.
+   * Uptimes in ms. `stalledMs`: since when requests have found no leader. `silentMs`: since when a former leader has
+   * not responded. `retryMs`: when the next link may be opened.
    */
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
   /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
   private goneMs = NEVER;
-  /** Neighbouring replies go to the client together. */
+  /** The pending output range, so that adjacent replies are passed to the client in one write. */
   private out: Buffer | null = null;
   private outStart = 0;
   private outEnd = 0;
 
-  /** `onProgress` is called after requests may have ended. */
+  /** `onProgress` is called whenever requests may have completed. */
   constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
     this.worker = worker;
     this.session = session;
@@ -100,7 +111,7 @@ export class LeaderRequests implements LinkEvents {
     return this.asksForSnapshot || (this.transaction !== null && this.transaction.db >= 0);
   }
 
-  /** Continues after the running batch. */
+  /** Schedules the processing of the queue for after the current batch. */
   schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
@@ -116,7 +127,8 @@ export class LeaderRequests implements LinkEvents {
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
     else this.silentMs = NEVER;
     if (queue.count > queue.sent) this.send(leader);
-    // Requests that were under way when this node became the leader have used a link to itself.
+    // Close an idle link to this node itself, which was opened for requests that were pending when this node became
+    // leader.
     else if (queue.count === 0 && this.link?.member.id === ownId(raft)) this.ended(BROKEN);
     this.onProgress();
   };
@@ -124,14 +136,14 @@ export class LeaderRequests implements LinkEvents {
   private retryLater(): void {
     this.timer ??= this.worker.host.after(RETRY_MS, () => {
       this.timer = null;
-      // The retry runs after the sockets were read: this process may have been the one that stood still.
+      // Retry only after the sockets have been polled: this process itself may have been stalled, with replies waiting.
       this.schedule();
     });
   }
 
   /**
-   * Ends the link to a former leader after a grace period. One that is alive says what it has run; one that is frozen
-   * or cut off stays silent.
+   * Closes the link to a former leader after a grace period. A live former leader reports which requests it has
+   * executed; a frozen or partitioned one stays silent.
    */
   private leaveFormer(leader: Member | null): void {
     if (this.queue.sent === 0) return this.ended(BROKEN);
@@ -165,7 +177,8 @@ export class LeaderRequests implements LinkEvents {
     }
     if (queue.sent > 0) return;
     const nowMs = worker.server.uptimeMs();
-    // A handshake has its own timeout, so that a short raft-wait does not end it.
+    // Do not apply raft-wait during a handshake. The handshake has its own timeout, so a short raft-wait cannot abort
+    // it.
     if (link !== null) return;
     const isUntried = leader !== null && leader.id !== this.lastTried;
     if (!isUntried && nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
@@ -199,7 +212,8 @@ export class LeaderRequests implements LinkEvents {
 
   ended({ ranNothing, refusal }: LinkEnd): void {
     const { queue, session, isLinkUsed } = this;
-    // Reads before a write that may have run cannot be repeated: they could show it.
+    // Fail all requests up to the last write that may have executed. Reads before that write cannot be retried, because
+    // they could see its effect.
     let lost = ranNothing ? 0 : queue.sent;
     while (lost > 0 && (queue.bitsOf(lost - 1) & REQUEST.writes) === 0) lost--;
     this.closeLink();
@@ -274,7 +288,7 @@ export class LeaderRequests implements LinkEvents {
     if (readable !== null) this.deliver(readable, 0, readable.length);
   }
 
-  /** True while replies are on their way from here to the connection. */
+  /** True while replies are buffered here and have not been passed to the connection yet. */
   get isDelivering(): boolean {
     return this.out !== null;
   }
@@ -288,14 +302,14 @@ export class LeaderRequests implements LinkEvents {
     return (this.session.peer?.unsentBytes ?? 0) > OUTPUT_PAUSE_BYTES;
   }
 
-  /** Pauses reading from the link while the client does not read, and resumes it afterwards. */
+  /** Applies backpressure: pauses reading from the link while the client is not reading, and resumes afterwards. */
   regulate(): void {
     this.link?.setPaused(this.link.isReady && this.isClientSlow);
   }
 
   /**
-   * Closes the client after an allocation failure, and throws any other error. The queue may end in a partial request,
-   * which must never reach the leader.
+   * Closes the client after an allocation failure, and rethrows any other error. The queue may end in a partial
+   * request, which must never reach the leader.
    */
   closeOutOfMemory(error: unknown): void {
     if (!isAllocationFailure(error)) throw error;

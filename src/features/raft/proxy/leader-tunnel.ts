@@ -1,8 +1,8 @@
 /**
- * Brings the replication stream of the leader to a client of this node: a replica, or a program that makes a backup.
+ * Tunnels the leader's replication stream to a client of this node: a replica or a backup tool.
  *
- * Invariant: a tunnel has one link. When that ends, the client is closed, and its next PSYNC decides whether it can
- * continue.
+ * Invariant: a tunnel uses a single link. When that link closes, the client is disconnected, and its next PSYNC
+ * determines whether it can resume.
  */
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -14,8 +14,8 @@ import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 
 /**
- * With more unsent output the link is not read. So a slow replica stays behind in the leader's backlog, where its
- * limits apply.
+ * Reading from the link pauses while the client has more unsent output than this. So a slow replica lags in the
+ * leader's backlog, where the leader's limits apply.
  */
 const OUTPUT_PAUSE_BYTES = 256 * 1024;
 const MAX_UNSENT_REQUEST_BYTES = 64 * 1024;
@@ -24,7 +24,8 @@ const MINUS = 45;
 const LF = 10;
 
 /**
- * Sends `commands` one by one, and drops their replies. From the last one on, the client gets the leader's raw bytes.
+ * Sends `commands` one at a time, and discards the replies of all but the last. From the last command on, the client
+ * receives the leader's raw bytes.
  */
 export class LeaderTunnel implements StreamTunnel, LinkEvents {
   private readonly session: Session;
@@ -32,8 +33,8 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
   /** The commands that have not been sent. */
   private readonly commands: (readonly string[])[];
   /**
-   * In `ready` the client's earlier replies have to leave. In `answered` it has got more than empty lines, so an error
-   * line would not fit.
+   * In `ready`, the tunnel waits until the client's earlier replies have been sent. In `answered`, the client has
+   * received more than empty keepalive lines, so an error line can no longer be inserted.
    */
   private phase: 'connecting' | 'ready' | 'asking' | 'answered' | 'ended' = 'connecting';
 
@@ -58,8 +59,8 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
   }
 
   /**
-   * Ends the tunnel to a former leader that is frozen or cut off. One that is alive closes the link itself, or
-   * completes a backup.
+   * Closes the tunnel if it leads to a former leader that is frozen or partitioned. A live former leader closes the
+   * link itself, or completes a backup.
    */
   check(): void {
     const raft = this.session.server.features.raft!;
@@ -110,9 +111,9 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
   private passOn(bytes: Buffer): void {
     const first = this.phase === 'asking' ? bytes.find((byte) => byte !== LF) : undefined;
     if (first !== undefined) this.phase = 'answered';
-    // The socket may keep the buffer, and the link reads into its own again.
+    // Copy the bytes, because the socket may retain the buffer while the link reuses its read buffer.
     this.session.peer?.stream(Buffer.from(bytes), 0, bytes.length);
-    // The leader keeps a connection open after a refusal, but this one takes no further command.
+    // Close after an error reply: the leader would keep the connection open, but a tunnel accepts no further commands.
     if (first === MINUS && bytes.at(-1) === LF) this.ended(BROKEN);
     else this.continue();
   }

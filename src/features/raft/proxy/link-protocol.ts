@@ -1,11 +1,11 @@
 /**
- * What a link carries besides the commands of its client. Steps are not in the command table: only members can use
- * them.
+ * The control commands (*steps*) that a relay link carries in addition to its client's commands. Steps are not in the
+ * command table: only members can use them.
  *
  *   SKEIN-RELAY challenge            +<nonce>
- *   SKEIN-RELAY adopt proof state    +OK, or why not. Comes again when the state has changed.
+ *   SKEIN-RELAY adopt proof state    +OK or an error. Sent again when the session state has changed.
  *   SKEIN-RELAY has-snapshot         :0 or :1
- *   SKEIN-RELAY rejected error       +QUEUED. Takes the place of a queued command that the client may no longer run at its own node.
+ *   SKEIN-RELAY rejected error       +QUEUED. Replaces a queued command that the client may no longer run on its own node.
  *   SKEIN-RELAY multi | unwatch | once name number | caching yes-or-no | rights rules-or-empty
  *                                    No reply. They cannot fail, so the next command never runs without them.
  */
@@ -19,14 +19,16 @@ import { READ_MODE } from '../raft-memory.ts';
 export const STEP = 'skein-relay';
 const LONGEST_NAME = 256;
 
-/** What the other member must know of a client. */
+/** The session state that the other member needs to execute a client's commands. */
 export interface LinkedState {
   readonly addr: string;
   readonly isUnixSocket: boolean;
   readonly user: string;
   /** See `passwordMarks`. */
   readonly passwords: readonly string[];
-  /** True if the client's certificate has named its user. Earlier versions do not send it. */
+  /**
+   * True if the client was authenticated as its user by its TLS certificate. Earlier versions do not send this field.
+   */
   readonly isCertified?: boolean;
   readonly name: string;
   readonly resp: 2 | 3;
@@ -72,8 +74,8 @@ export function stateOf(session: Session): LinkedState {
 }
 
 /**
- * Returns the error that says that this command and all later ones of the link have not run. A script cannot forge it
- * without the nonce.
+ * Returns the error which signals that this command and all later commands on the link were not executed. A script
+ * cannot forge it without the nonce.
  */
 export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;

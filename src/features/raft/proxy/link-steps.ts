@@ -1,4 +1,7 @@
-/** The far end of a link: its session stands for a client of another member. link-protocol.ts lists the steps. */
+/**
+ * The receiving end of a relay link, whose session acts on behalf of a client of another member. link-protocol.ts lists
+ * the steps.
+ */
 import { timingSafeEqual } from 'node:crypto';
 import { setClientName } from '../../../commands/connection/client-text.ts';
 import { clearTracking, NO_CAPACITY_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
@@ -15,7 +18,7 @@ const NO_MEMBER = 'NOTMEMBER Only members of the group may pass on a client';
 
 export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
   const step = args.count > 1 ? args.text(1) : '';
-  // A client cannot reach this through a link: its own node answers unknown commands.
+  // A client cannot send steps through a relay link, because its own node handles unknown commands itself.
   if (step === 'challenge') reply.simple((raftClient(session).linkNonce = randomHex(16)));
   else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
   else if (raftClient(session).linkState === LINK_STATE.none) reply.error(NO_MEMBER);
@@ -29,8 +32,8 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
 }
 
 /**
- * Sets the rights for the link's scripts. `text` has the client's rights at its own node, and is empty if it may do
- * everything there.
+ * Sets the ACL rights for the link's scripts. `text` contains the client's rights on its own node, and is empty if they
+ * are unrestricted.
  */
 function takeRights(session: Session, text: string): void {
   const client = raftClient(session);
@@ -63,8 +66,8 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
 }
 
 /**
- * Returns the error that refuses a client, or null. The client gets no more than it would get if it connected to this
- * node itself.
+ * Returns the error with which a relayed client is rejected, or null. The client gets no more access than it would by
+ * connecting to this node directly.
  */
 function refusalOf({ server }: Session, state: LinkedState, secret: string): string | null {
   const { users, settings } = server;
@@ -95,7 +98,9 @@ function takeState(session: Session, state: LinkedState): void {
   clients.describe(record, { libName: 'skein-relay', libVersion: state.addr });
 }
 
-/** Takes over the client's tracking options. Returns false if there is no memory for its prefixes. */
+/**
+ * Applies the client's tracking options to the link's session. Returns false if there is no memory for its prefixes.
+ */
 function takeTracking(session: Session, state: LinkedState): boolean {
   if (session.tracking !== null && session.tracking.broadcast !== state.tracking?.broadcast) clearTracking(session);
   if (state.tracking === null) return true;

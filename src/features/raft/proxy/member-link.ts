@@ -21,9 +21,9 @@ const PUSH = 62;
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
 export interface LinkEnd {
-  /** True if the member has said that it did not run the commands without a reply. */
+  /** True if it is certain that the member did not execute the unanswered commands. */
   readonly ranNothing: boolean;
-  /** Why the member does not take this client; another attempt would fail, too. */
+  /** The error with which the member rejects this client permanently, or null if a retry may succeed. */
   readonly refusal: string | null;
 }
 
@@ -32,14 +32,17 @@ export const BROKEN: LinkEnd = { ranNothing: false, refusal: null };
 /** The callbacks of a link. None is called after `close` or `ended`, or from within a method of the link. */
 export interface LinkEvents {
   ready(): void;
-  /** Gets a whole reply or push. The bytes stay valid until `received` or `ended`. */
+  /** Receives one complete reply or push. The bytes stay valid until `received` or `ended`. */
   reply(buf: Buffer, start: number, end: number): void;
   /** Runs after all replies from one socket read have been delivered. */
   received(): void;
   ended(end: LinkEnd): void;
 }
 
-/** Connects at once, and ends if it is not ready within five seconds. A failure comes by `events.ended`. */
+/**
+ * A relay link. Connects immediately, and fails if the handshake is not complete within five seconds. Failures are
+ * reported through `events.ended`.
+ */
 export class MemberLink {
   readonly member: Member;
   private phase: 'challenge' | 'adopt' | 'ready' | 'closed' = 'challenge';
@@ -88,8 +91,8 @@ export class MemberLink {
   }
 
   /**
-   * Sends the state if it is new; then the link is not ready until the member has taken it. The link must be ready, and
-   * expect no reply.
+   * Sends the session state if it has changed; the link is then not ready until the member has accepted it. The link
+   * must be ready and have no outstanding replies.
    */
   update(state: LinkedState): void {
     const text = JSON.stringify(state);
@@ -98,7 +101,7 @@ export class MemberLink {
     this.sendState();
   }
 
-  /** Makes the next `update` send the state, because a command has changed it at the member. */
+  /** Forces the next `update` to send the session state, because a command has changed that state on the member. */
   forgetState(): void {
     this.state = '';
   }
@@ -115,14 +118,14 @@ export class MemberLink {
     this.socket?.write(bytes);
   }
 
-  /** The bytes of requests that the system has not taken yet. */
+  /** The request bytes that have not been written to the operating system yet. */
   get unsentBytes(): number {
     return this.socket?.writableLength ?? 0;
   }
 
   /**
-   * Gives all further input to `take` instead of parsing it. The bytes are valid only during the call. The link must
-   * expect no reply.
+   * Passes all further input to `take` instead of parsing it. The bytes are valid only during the call. The link must
+   * have no outstanding replies.
    */
   endParsing(take: (bytes: Buffer) => void): void {
     this.takeRaw = take;
@@ -158,7 +161,10 @@ export class MemberLink {
     return true;
   }
 
-  /** Keeps readBuffer[start, end). If the memory is refused, it closes the link and the client, and returns false. */
+  /**
+   * Appends readBuffer[start, end) to the unparsed input. If the allocation fails, closes the link and the client, and
+   * returns false.
+   */
   private keepInput(start: number, end: number, frameBytes: number): boolean {
     try {
       this.input.append(readBuffer, start, end, frameBytes);
@@ -175,7 +181,7 @@ export class MemberLink {
     if (error !== null && error === notLeaderError(this.nonce)) this.end({ ranNothing: true, refusal: null });
     else if (error !== null && error === outputLimitError(this.nonce)) this.closeClient();
     else if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
-    // NOTMEMBER is not final: a member that starts does not know its id yet.
+    // NOTMEMBER can be retried: a member that is starting does not know its id yet.
     else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
     else if (this.phase === 'challenge') {
       this.nonce = buf.toString('latin1', start + 1, end - 2);

@@ -1,4 +1,4 @@
-/** What a worker keeps for a client that waits for a leader, or has links to other members. */
+/** A worker's state for a client that is waiting for a leader or has relay links to other members. */
 import type { Selector } from '../../../engine/acl/selector.ts';
 import { databaseAfter } from '../../../engine/api/session/permission.ts';
 import { REPLY_MODE } from '../../../engine/api/session/reply-mode.ts';
@@ -18,19 +18,25 @@ import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
 import { SubscriptionLinks } from './subscription-links.ts';
 
-/** With more bytes of requests under way, the next command waits. */
+/** The next command waits while this many request bytes or more are outstanding. */
 const WINDOW_BYTES = 1 << 20;
-/** The max time that SUBSCRIBE waits for members that do not lead. */
+/** The maximum time that SUBSCRIBE waits for confirmation from members that are not leaders. */
 const FOLLOWERS_MS = 250;
 export const CHANGES = FLAG.write | FLAG.may_replicate;
 
-/** Is the `relayed` of the session's RaftClient from its construction until `end`, which it calls itself when idle. */
+/**
+ * Installed as RaftClient.relayed of the session from construction until `end`, which the object calls itself once it
+ * is idle.
+ */
 export class RelayedClient implements Relayed {
   readonly requests: LeaderRequests;
   subscriptions: SubscriptionLinks | null = null;
-  /** The uptime in ms at which the present command began to wait for the group, or 0 if it has not. */
+  /** The uptime in ms at which the current command started waiting for the group, or 0 if it is not waiting. */
   waitsSinceMs = 0;
-  /** The uptime until which commands do not wait: they were in the pipeline behind one that has waited in vain. */
+  /**
+   * Until this uptime, commands fail immediately instead of waiting for a leader, because they were pipelined after a
+   * command whose wait has timed out.
+   */
   failsUntilMs = 0;
   /** The journal positions for which CLIENT TOKEN waits. */
   positions: number[] | null = null;
@@ -40,15 +46,15 @@ export class RelayedClient implements Relayed {
   /** The command that waits, or is being tried again. */
   private parked: Args | null = null;
   private isParked = false;
-  /** The reply of SUBSCRIBE, until other members have confirmed it. */
+  /** The reply of SUBSCRIBE, withheld until the other members have confirmed the subscription. */
   private held: Buffer | null = null;
   private lastWords: Buffer | null = null;
   private timer: Timer | null = null;
   private owesUnwatch = false;
-  /** The rights that went with the last script, or null if the user was unrestricted for all scripts so far. */
+  /** The ACL rights sent with the last script, or null if the user was unrestricted for all scripts so far. */
   private rights: { readonly selectors: readonly Selector[]; readonly text: string } | null = null;
 
-  /** The client adds itself to `all`, and stays there until it ends. */
+  /** The new object adds itself to `all`, and `end` removes it. */
   constructor(worker: WorkerThread, session: Session, all: Map<Session, RelayedClient>) {
     this.worker = worker;
     this.session = session;
@@ -95,11 +101,12 @@ export class RelayedClient implements Relayed {
   // ---- waiting
 
   /**
-   * Parks a command. It is dispatched again when requests have ended, when the group has changed, or after `retryMs`.
+   * Parks a command. It is dispatched again when outstanding requests complete, when the group changes, or after
+   * `retryMs`.
    */
   park(args: Args, retryMs = 0): typeof PARKED {
     this.session.park();
-    // A command that is tried again has its own bytes already.
+    // A command that is being retried has already been copied.
     if (args !== this.parked) this.parked = args.copyOwned();
     this.isParked = true;
     if (retryMs > 0) this.timer = this.worker.host.after(retryMs, this.continue);
@@ -117,7 +124,8 @@ export class RelayedClient implements Relayed {
   }
 
   /**
-   * Goes on with what waits, and ends this object if nothing needs it any more. It must not be called during a batch.
+   * Resumes a parked command or withheld reply, and calls `end` if this object is no longer needed. Must not be called
+   * during a batch.
    */
   readonly continue = (): void => {
     const { session, requests, lastWords } = this;
@@ -129,7 +137,7 @@ export class RelayedClient implements Relayed {
       session.peer?.passOn(lastWords, 0, lastWords.length);
       this.lastWords = null;
     }
-    // A connection that ends or moves has waited for this.
+    // Notify the connection: if it is closing or moving to another worker, it has been waiting for the last reply.
     session.peer?.onOutputSent();
     const isUsed = this.isParked || this.held !== null || requests.hasLink || this.subscriptions !== null;
     if (
@@ -168,12 +176,12 @@ export class RelayedClient implements Relayed {
 
   // ---- requests
 
-  /** True if another request may follow those that are under way. */
+  /** True if another request may be pipelined after the outstanding requests. */
   get hasCapacity(): boolean {
     return this.requests.queue.bytes < WINDOW_BYTES && !this.requests.awaitsState;
   }
 
-  /** Passes a command on to the leader of a region. */
+  /** Forwards a command to the leader of a region. */
   send(command: CommandInfo, route: number, args: Args, region: number): void {
     const { session, requests } = this;
     const { queue } = requests;
@@ -195,7 +203,8 @@ export class RelayedClient implements Relayed {
   }
 
   /**
-   * Writes the steps before a command. They are part of the request, so they reach each leader that gets the command.
+   * Writes the relay steps that precede a command. They are part of the request, so they are resent with the command to
+   * each leader.
    */
   private writeSteps(command: CommandInfo): void {
     const { session } = this;
@@ -213,19 +222,22 @@ export class RelayedClient implements Relayed {
     tracking.caching = null;
   }
 
-  /** Writes the client's rights at this node. The leader must know them, because only it sees what a script calls. */
+  /**
+   * Writes the client's ACL rights on this node. The leader must enforce them, because only the leader sees which
+   * commands a script calls.
+   */
   private writeRights(): void {
     const { user } = this.session;
     const { selectors, isUnrestricted } = user;
     if (isUnrestricted && this.rights === null) return;
-    // Every change of a user replaces its selectors.
+    // Every change of a user replaces its `selectors` array, so comparing identity detects changes.
     if (this.rights?.selectors !== selectors) this.rights = { selectors, text: isUnrestricted ? '' : user.rightsText };
     this.requests.queue.writeWords([STEP, 'rights', this.rights.text]);
   }
 
   /**
-   * Writes all before EXEC, and returns the bits of the request. It is the first one, because MULTI has waited for the
-   * others.
+   * Writes MULTI and the queued commands, but not EXEC, and returns the REQUEST bits. The transaction is the first
+   * request in the queue, because MULTI has waited for earlier requests.
    */
   private writeTransaction(): number {
     const { session, requests } = this;
@@ -237,7 +249,8 @@ export class RelayedClient implements Relayed {
     requests.queue.writeWords([STEP, 'multi']);
     for (const command of multi.commands) {
       at = multi.load(at, args);
-      // The rights at this node may have changed since the command was queued, and the leader knows only its own.
+      // Check the ACL again: the rights on this node may have changed since the command was queued, and the leader
+      // checks only its own.
       const rejection = session.user.isUnrestricted
         ? null
         : refuseInExec(session, command, args, db < 0 ? session.db : db);
@@ -257,8 +270,8 @@ export class RelayedClient implements Relayed {
 }
 
 /**
- * Returns a command's REQUEST bits. A blocking read is not repeated either: XREAD would take `$` for a later entry, and
- * skip those between.
+ * Returns a command's REQUEST bits. A blocking read is marked like a write so that it is never resent: XREAD would
+ * resolve `$` to a later entry and skip the entries in between.
  */
 function bitsOf({ flagBits, spec }: CommandInfo): number {
   if ((flagBits & FLAG.blocking) !== 0) return REQUEST.writes | REQUEST.blocks;

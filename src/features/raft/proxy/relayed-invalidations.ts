@@ -1,6 +1,6 @@
 /**
- * The leader filters the invalidations of BCAST tracking by its own users. The rights at the client's node must hold
- * for them, too.
+ * Filters the invalidations of BCAST tracking by the client's ACL rights on its own node. The leader filters them only
+ * by its own users.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
@@ -15,7 +15,7 @@ export function filterInvalidation(session: Session, push: Buffer): Buffer | nul
   for (let offset = push.indexOf(LF, INVALIDATE.length) + 1; offset < push.length; ) {
     const start = push.indexOf(LF, offset) + 1;
     const key = push.subarray(start, start + Number(push.toString('latin1', offset + 1, start - 2)));
-    // A push does not name the database, so the leader's rights decide about that.
+    // Skip the database check (-1): a push does not name the database, so only the leader's rights can decide on it.
     if (session.mayReadKey(key, -1)) readable.push(key.toString('latin1'));
     offset = start + key.length + 2;
   }

@@ -16,7 +16,7 @@ export const REQUEST = {
   /** The client does not get its reply. */
   silent: 2,
   blocks: 4,
-  /** The request is an EXEC that relies on WATCH at the present link. */
+  /** The request is an EXEC that depends on a WATCH made on the current link. */
   watched: 8,
   once: 16,
 } as const;
@@ -24,9 +24,9 @@ export const REQUEST = {
 const KEPT_BYTES = 4096;
 const MAX_UNUSED_ENTRIES = 1024;
 
-/** Keeps a copy of each request until `shift`, so that a new link can get it again after `markUnsent`. */
+/** Keeps a copy of each request until `shift`, so that it can be resent on a new link after `markUnsent`. */
 export class RequestQueue {
-  /** The number of requests, from the oldest on, that the present link has got. */
+  /** The number of requests, starting with the oldest, that have been sent on the current link. */
   sent = 0;
   /** The number of requests that may block. */
   blocking = 0;
@@ -78,7 +78,7 @@ export class RequestQueue {
     this.openBytes += end - start;
   }
 
-  /** Ends a request, which consists of all that was written since the last call. */
+  /** Completes a request, which consists of everything written since the previous call. */
   add(bits: number): void {
     this.lengths.push(this.openBytes);
     this.bits.push(bits);

@@ -1,9 +1,9 @@
 /**
- * Repeats the subscriptions of a client at all other members. So the next leader has them before it takes its first
+ * Mirrors a client's subscriptions to all other members, so that the next leader already has them before its first
  * PUBLISH.
  *
- * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes
- * known.
+ * Invariant: as on a standalone server, a subscriber that may have missed messages from a leader is disconnected as
+ * soon as that is detected.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
@@ -25,7 +25,7 @@ const MINUS = 45;
 
 interface Mirror {
   link: MemberLink | null;
-  /** The number of replies that are still missing. */
+  /** The number of outstanding subscribe and unsubscribe confirmations. */
   unconfirmed: number;
   /** True if the member lacked the subscriptions for some time. */
   hasGap: boolean;
@@ -33,7 +33,10 @@ interface Mirror {
   retryMs: number;
 }
 
-/** Opens a link to each other member at once. A lost link is opened again only by a later call of `connect`. */
+/**
+ * The subscription links of one client. Opens a link to each other member on construction. A lost link is reopened only
+ * by a later call of `connect`.
+ */
 export class SubscriptionLinks {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
@@ -49,7 +52,7 @@ export class SubscriptionLinks {
     this.connect();
   }
 
-  /** Returns true if all members that can be reached, or only the leaders, have the subscriptions. */
+  /** Returns true if all reachable members, or with `byLeadersOnly` all leaders, have confirmed the subscriptions. */
   isConfirmed(byLeadersOnly: boolean): boolean {
     for (const [id, { link, unconfirmed }] of this.mirrors) {
       const counts = leadsAny(this.raft, id) || (!byLeadersOnly && isReachable(this.raft, id));

@@ -1,4 +1,4 @@
-/** `skein check` for the directory of a node: reads it as a start does, and changes nothing. */
+/** `skein check` for a node's Raft directory: reads it as startup does, without modifying anything. */
 import type { Files } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { type CheckedFile, type FileTask, planCheck } from '../../../storage/files/file-check.ts';
@@ -13,8 +13,8 @@ function valid(path: string, line: string): CheckedFile {
 }
 
 /**
- * Checks a directory that has an identity, up to the first damage, and leaves a task for each snapshot. A torn end of a
- * log is valid: no node has acknowledged it.
+ * Checks a directory that contains an identity file, stopping at the first corruption, and yields a task for each
+ * snapshot. A torn write at the end of a log is valid, because it was never acknowledged.
  */
 export function* checkNodeDirectory(files: Files, directory: string): Generator<CheckedFile | FileTask> {
   try {

@@ -1,6 +1,6 @@
 /**
- * A log entry in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the
- * table.
+ * The on-disk format of a log entry in a segment: a header, the payload, and zero padding to a multiple of 8 bytes.
+ * docs/internals/formats.md describes the layout.
  */
 
 import { crc32 } from 'node:zlib';
@@ -10,7 +10,7 @@ import { inSlices } from '../long-work.ts';
 const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, indexInBatch: 28 } as const;
 export const HEADER_BYTES = 32;
 export const ALIGNMENT = 8;
-/** The kind of a header without a log entry. It says that all before it was synced. */
+/** The kind of a *seal*: a header without a log entry, which marks all preceding log entries as synced. */
 const SEAL = 0xffff;
 
 export interface RecordHeader {
@@ -19,7 +19,7 @@ export interface RecordHeader {
   readonly length: number;
   /** A position in ENTRY_KINDS, or SEAL. */
   readonly kind: number;
-  /** How many log entries before this one were synced together with it. */
+  /** The number of preceding log entries that were written and synced in the same batch. */
   readonly indexInBatch: number;
   readonly bodySum: number;
 }
@@ -29,7 +29,9 @@ export function recordBytes(length: number): number {
   return HEADER_BYTES + Math.ceil(length / ALIGNMENT) * ALIGNMENT;
 }
 
-/** Returns the CRC-32 of a log entry's bytes, without the salt. Long ones are read in slices (`inSlices`). */
+/**
+ * Returns the CRC-32 of a log entry's payload, without the salt. Large payloads are processed in slices (`inSlices`).
+ */
 function bodySumOf(bytes: Uint8Array): number {
   let sum = 0;
   inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
@@ -48,7 +50,10 @@ function encodeHeader(header: RecordHeader, salt: number): Buffer {
   return bytes;
 }
 
-/** Returns the HEADER_BYTES before a log entry, with the checksum of its bytes. `salt` seeds the header's checksum. */
+/**
+ * Returns the header (HEADER_BYTES) of a log entry, including the checksum of its payload. `salt` seeds the header's
+ * checksum.
+ */
 export function entryHeader({ index, term, kind, bytes }: LogEntry, indexInBatch: number, salt: number): Buffer {
   const bodySum = bodySumOf(bytes);
   return encodeHeader(
@@ -80,8 +85,8 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
 }
 
 /**
- * Returns the log entry `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to
- * `bytes` and are not copied.
+ * Decodes the log entry `index` at the offset `at`. Returns null if it is missing or corrupt. The payload is a view of
+ * `bytes`, not a copy.
  */
 export function decodeEntry(bytes: Buffer, at: number, index: number, salt: number): LogEntry | null {
   const header = decodeHeader(bytes, at, index, index, salt);

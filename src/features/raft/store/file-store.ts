@@ -9,7 +9,7 @@ import { type LogDeps, SegmentLog } from './segment-log.ts';
 import { damage, once } from './store-disk.ts';
 import { readVote, VoteFile } from './vote-file.ts';
 
-/** Names the snapshot that counts. */
+/** The file with the metadata (SnapshotHead) that identifies the current snapshot. */
 const HEAD_FILE = 'head';
 
 export interface StoreDeps extends LogDeps {
@@ -47,8 +47,8 @@ function createEmptyDirectory(files: Files, directory: string, region: number): 
 }
 
 /**
- * Prepares the directory of a node without an identity, and removes what an interrupted first start has left.
- * Throws DamageError if the node has been a member.
+ * Prepares the directory of a node without an identity, and removes the leftovers of an interrupted first start. Throws
+ * DamageError if the node has been a member before.
  */
 export function prepareNewDirectory(files: Files, directory: string): void {
   const first = regionDirectory(directory, 0);
@@ -61,7 +61,7 @@ export function prepareNewDirectory(files: Files, directory: string): void {
   createEmptyDirectory(files, directory, 0);
 }
 
-/** The RegionStore on real files. That interface describes what is durable when, and which errors are final. */
+/** The file-based RegionStore. That interface documents the durability guarantees and which errors are permanent. */
 export class FileStore implements RegionStore {
   snapshot: StoredSnapshot | null;
   snapshotBytes = 0;
@@ -78,7 +78,7 @@ export class FileStore implements RegionStore {
     const directory = (this.directory = regionDirectory(deps.directory, region));
     this.deps = deps;
     if (!files.exists(directory)) createEmptyDirectory(files, deps.directory, region);
-    // A killed process may have left names that are not durable yet.
+    // Sync the directories, because a killed process may have left directory entries that are not durable yet.
     files.syncDirectory(deps.directory);
     files.syncDirectory(directory);
     this.snapshot = readSnapshot(files, directory);
@@ -106,7 +106,8 @@ export class FileStore implements RegionStore {
   }
 
   saveVote(vote: Vote): void {
-    // This may be repeated after a full disk: it writes the whole slot again, and the other slot has the vote before.
+    // Safe to retry after a full disk: the whole slot is rewritten, and the other slot still contains the previous
+    // vote.
     this.votes.save(vote);
   }
 
@@ -168,7 +169,7 @@ export class FileStore implements RegionStore {
     });
   }
 
-  /** Marks the last write as complete (see `SegmentLog.seal`). Call it now and then. */
+  /** Marks the last write as complete (see `SegmentLog.seal`). Call it periodically. */
   seal(): void {
     this.log.seal();
   }

@@ -1,8 +1,8 @@
 /**
- * Reads the segments of a log at the start, and tells a torn end from damage. It changes nothing.
+ * Scans the segments of a log at startup, and distinguishes a torn final write from corruption. Modifies nothing.
  *
- * A crash can tear only the log entries of the last write, in any order of their pages. So a bad log entry is damage if
- * a later segment, a log entry of a later write, or a seal follows it.
+ * A crash can tear only the log entries of the last write, whose pages may reach the disk in any order. So an invalid
+ * log entry is corruption if it is followed by a later segment, a log entry of a later write, or a seal.
  */
 
 import { closeQuietly, type Files, OPEN, readFully } from '../../../env/files.ts';
@@ -11,7 +11,10 @@ import { inSlices } from '../long-work.ts';
 import { ALIGNMENT, decodeEntry, decodeHeader, HEADER_BYTES, recordBytes } from './entry-record.ts';
 import { damage } from './store-disk.ts';
 
-/** The offsets of the log entries in one file, whose first one has the index `first`. It does not open the file. */
+/**
+ * The offsets of the log entries in one segment file, starting with the log entry at index `first`. Does not open the
+ * file.
+ */
 export class Segment {
   readonly first: number;
   readonly name: string;
@@ -23,7 +26,7 @@ export class Segment {
     this.name = `log-${String(first).padStart(15, '0')}`;
   }
 
-  /** The index after its last log entry. */
+  /** The index after the segment's last log entry. */
   get next(): number {
     return this.first + this.offsets.length - 1;
   }
@@ -77,8 +80,8 @@ export function scanLog(files: Files, directory: string, salt: number, snapshotI
 }
 
 /**
- * Reads the log entries that a start would apply after the snapshot at `snapshot`, each with its file and the offset of
- * its bytes there. It changes nothing. Throws DamageError.
+ * Yields the log entries that startup would apply after the snapshot at `snapshot`, each with its file and the offset
+ * of its payload. Modifies nothing. Throws DamageError.
  */
 export function* entriesAfter(
   files: Files,
@@ -94,7 +97,8 @@ export function* entriesAfter(
       const entry = decodeEntry(bytes, segment.offsetOf(index), index, salt);
       if (entry === null) throw damage(path, segment.offsetOf(index), 'the file has changed while it was read');
       if (index > snapshot.index) yield { entry, path, offset: segment.offsetOf(index) + HEADER_BYTES };
-      // A crash has interrupted the installation of the snapshot, so a start drops this log.
+      // The log conflicts with the snapshot: a crash interrupted the snapshot's installation, so startup discards this
+      // log.
       else if (entry.term !== snapshot.term) return;
     }
   }
@@ -108,7 +112,7 @@ function findEntries(segment: Segment, bytes: Buffer, salt: number): void {
   }
 }
 
-/** Returns true if there is a header that was written after the sync of log entry `next`. */
+/** Returns true if the file contains a header that was written after log entry `next` had been synced. */
 function hasLaterWrite({ bytes: end, next }: Segment, bytes: Buffer, salt: number): boolean {
   for (let at = end; at < bytes.length; at += ALIGNMENT) {
     const header = decodeHeader(bytes, at, next + 1, next + (at - end) / HEADER_BYTES, salt);

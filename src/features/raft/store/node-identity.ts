@@ -1,7 +1,4 @@
-/**
- * The directory of a node, and the file that says who the node is. The file is written as the last step of the first
- * start.
- */
+/** A node's Raft directory and its identity file. The identity file is written as the last step of the first start. */
 
 import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
 import { random32, randomHex } from '../../../env/random.ts';
@@ -15,19 +12,19 @@ export const IDENTITY_FILE = 'identity';
 export const RESERVE_FILE = 'reserve';
 const CANDIDATE_FILE = 'candidate';
 
-/** What the first member fixes for all. */
+/** The group configuration, fixed for all members when the group is created. */
 export interface GroupFacts {
   readonly id: string;
-  /** Members prove to each other that they know it. */
+  /** The shared secret with which members authenticate each other. */
   readonly secret: string;
   readonly shards: number;
   readonly databases: number;
   readonly hashKey: [number, number];
-  /** The election timeout of members that set none, and of all members while the group has its first version. */
+  /** The election timeout of members that configure none, and of all members while the group version is 1. */
   readonly electionMs: number;
   /**
-   * The setting durability-rule. With different rules, the snapshot of one member would lack keys that the log entries
-   * of another change.
+   * The setting durability-rule. If members used different rules, one member's snapshot could lack keys that another
+   * member's log entries modify.
    */
   readonly rules?: string;
 }
@@ -40,15 +37,18 @@ export interface NodeIdentity {
   readonly format?: number;
   readonly group: GroupFacts;
   readonly node: NodeId;
-  /** Begins the checksums of the log, so that no client can write a value that looks like a log entry. */
+  /**
+   * Seeds the checksums of log entry headers, so that no client can write a value that looks like a valid log entry.
+   */
   readonly salt: number;
   /**
-   * The longest time for which this node may have promised not to vote (../node-timing.ts). It is the group's
-   * `electionMs` if absent.
+   * The longest period for which this node may have promised to ignore vote requests (../node-timing.ts). Defaults to
+   * the group's `electionMs`.
    */
   readonly promiseMs?: number;
   /**
-   * `raft-rescue` sets this: the id of the former group, and whether the logs name this node as the only member yet.
+   * Set by `raft-rescue`: the id of the former group, and whether the logs have already been changed to list this node
+   * as the only member.
    */
   readonly rescue?: { readonly from: string; readonly isDone: boolean };
 }
@@ -64,8 +64,8 @@ export function newNodeId(): NodeId {
 }
 
 /**
- * Returns the id of a node without an identity. It stays the same over restarts, because a group may count on it
- * already.
+ * Returns the persisted id of a node that has no identity file yet, creating the id if necessary. It must survive
+ * restarts, because a group may already have made it a voter.
  */
 export function candidateId(files: Files, directory: string): NodeId {
   const node = readCheckedJson<{ node: NodeId }>(files, `${directory}/${CANDIDATE_FILE}`)?.node ?? newNodeId();
@@ -73,7 +73,10 @@ export function candidateId(files: Files, directory: string): NodeId {
   return node;
 }
 
-/** Removes the file of `candidateId` before the node votes, so that no later first start takes the id again. */
+/**
+ * Removes the file written by `candidateId`. Called before the node votes, so that a later first start cannot reuse the
+ * id.
+ */
 export function removeCandidate(files: Files, directory: string): void {
   if (!files.exists(`${directory}/${CANDIDATE_FILE}`)) return;
   files.remove(`${directory}/${CANDIDATE_FILE}`);
@@ -92,7 +95,7 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
 }
 
 /**
- * Replaces the identity file. Only its owner may read it: with the secret of the group one can be any user at any
+ * Replaces the identity file. Only its owner may read it, because the group secret allows impersonating any user on any
  * member.
  */
 export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {

@@ -1,12 +1,14 @@
 /**
- * The log of a region, in segment files.
+ * The log of a region, stored in segment files.
  *
- * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next
- *              one is created.
- * Invariant 2: when a write begins, the disk has only zeros or a seal after the last log entry. So a dropped log entry
- *              cannot come back.
- * Invariant 3: a segment never changes again once a later one begins with a committed log entry, or just after one. So
- *              regions can share it.
+ * Invariant 1: there is always at least one segment, and only the last segment is written. It is complete and synced
+ * before the next segment is created.
+ *
+ * Invariant 2: when a write starts, the file contains only zeros or a seal after the last log entry. So a truncated log
+ * entry cannot reappear.
+ *
+ * Invariant 3: a segment is immutable once a later segment begins with, or directly after, a committed log entry. So
+ * regions can share it through hard links.
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
 import type { LogEntry } from '../core/raft-types.ts';
@@ -15,27 +17,31 @@ import { decodeEntry, entryHeader, HEADER_BYTES, recordBytes, sealHeader } from 
 import { readRange, Segment, scanLog } from './log-scan.ts';
 import { damage, errorOf, finalError, lacksSpace, once, type StoreDisk } from './store-disk.ts';
 
-/** Small writes fill the file ahead with zeros: a sync is cheaper if the size of the file stays the same. */
+/** Small writes preallocate the file with zeros, because a sync is cheaper if the file size does not change. */
 const ZEROS = Buffer.alloc(256 * 1024);
 const SMALL_WRITE_BYTES = ZEROS.length / 8;
 
 export interface LogDeps {
   readonly disk: StoreDisk;
   readonly salt: number;
-  /** A segment takes no further write once it has this size. */
+  /** A new segment is started once the last segment has reached this size. */
   segmentBytes(): number;
 }
 
 /**
- * Returns the error of a failed sync for the driver. NFS and thin volumes report a full disk only at the sync. That is
- * not final, because no byte of the write is trusted: they are cut off, the cut is synced, and they are written again
- * from memory. A directory cannot be written again like that.
+ * Converts the error of a failed sync for the driver. NFS and thin-provisioned volumes report a full disk only at the
+ * sync. That error can be retried, because no byte of the failed write is trusted: the file is truncated and synced,
+ * and the bytes are rewritten from memory. A directory cannot be rewritten in this way, so its sync errors are
+ * permanent.
  */
 function errorOfSync(error: NodeJS.ErrnoException): Error {
   return error.syscall === 'fdatasync' && lacksSpace(error) ? error : finalError(error);
 }
 
-/** Keeps its last segment open until `close`. `append` calls `done` after the sync, and no change may overlap it. */
+/**
+ * Keeps the last segment open until `close`. `append` calls `done` after the sync, and no other modification may run
+ * until then.
+ */
 export class SegmentLog {
   /** The index of the first log entry. The first segment may begin earlier. */
   firstIndex: number;
@@ -52,7 +58,7 @@ export class SegmentLog {
     writeSynced(files, `${directory}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
   }
 
-  /** Opens the log, and cuts off a torn end. The directory must be synced. Throws DamageError. */
+  /** Opens the log, and truncates a torn final write. The directory must have been synced. Throws DamageError. */
   constructor(deps: LogDeps, directory: string, snapshotIndex: number) {
     const { files } = deps.disk;
     const { segments, obsolete } = scanLog(files, directory, deps.salt, snapshotIndex);
@@ -77,12 +83,12 @@ export class SegmentLog {
     return `${this.directory}/${segment.name}`;
   }
 
-  /** Returns the segment that has the log entry, or will get it. */
+  /** Returns the segment that contains the log entry `index`, or to which it will be appended. */
   private segmentOf(index: number): Segment {
     return this.segments.findLast((segment) => segment.first <= index)!;
   }
 
-  /** Returns the file that has a stored log entry, and the offset of the log entry's bytes in it. */
+  /** Returns the file that contains a stored log entry, and the offset of the log entry's payload in that file. */
   locate(index: number): { path: string; offset: number } {
     const segment = this.segmentOf(index);
     return { path: this.pathOf(segment), offset: segment.offsetOf(index) + HEADER_BYTES };
@@ -108,8 +114,8 @@ export class SegmentLog {
     disk.write(fd, parts, bytes, last.bytes, (writeError) => {
       if (writeError !== null) return done(this.undoWrite(writeError));
       disk.sync(fd, this.isNameDurable ? null : this.directory, (syncError) => {
-        // A failed sync is undone, too: the next start would find the bytes in the page cache, and take them for
-        // stored.
+        // Also undo the write after a failed sync. Otherwise the next startup would find the bytes in the page cache
+        // and treat them as durable.
         if (syncError !== null) return done(this.undoWrite(errorOfSync(syncError)));
         this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
         for (const entry of entries) last.offsets.push(last.bytes + recordBytes(entry.bytes.length));
@@ -136,7 +142,10 @@ export class SegmentLog {
     return { parts: [...parts, ZEROS.subarray(0, ahead)], bytes: bytes + ahead };
   }
 
-  /** Removes the bytes of a failed write. Returns the error for the driver, which is final if the removal fails. */
+  /**
+   * Truncates the bytes of a failed write. Returns the error for the driver, which is permanent if the truncation
+   * fails.
+   */
   private undoWrite(error: Error): Error {
     return errorOf(() => this.cutFile()) === null ? error : finalError(error);
   }
@@ -164,8 +173,8 @@ export class SegmentLog {
   }
 
   /**
-   * Marks the last write as complete, so that later damage to it does not pass for a torn end. Nothing is lost if this
-   * fails.
+   * Writes a seal that marks the last write as complete, so that later corruption of that write is not mistaken for a
+   * torn write. A failure is harmless.
    */
   seal(): void {
     if (!this.needsSeal) return;
@@ -196,7 +205,7 @@ export class SegmentLog {
     const { files } = this.deps.disk;
     const kept = this.segmentOf(index + 1);
     this.useFile(files.open(this.pathOf(kept), OPEN.update));
-    // Segments are removed one by one from the end: a crash must leave no gap.
+    // Remove segments one at a time from the end, so that a crash cannot leave a gap.
     while (this.last !== kept) {
       files.remove(this.pathOf(this.segments.pop()!));
       files.syncDirectory(this.directory);
@@ -206,8 +215,8 @@ export class SegmentLog {
   }
 
   /**
-   * Drops all log entries, so that the next one is `index + 1`. The snapshot must cover `index`. It may be repeated if
-   * there is no space for the new segment.
+   * Discards all log entries, so that the next log entry is `index + 1`. The snapshot must cover `index`. The call may
+   * be retried if there was no space for the new segment.
    */
   reset(index: number): void {
     const { files } = this.deps.disk;
@@ -232,7 +241,10 @@ export class SegmentLog {
       removeQuietly(files, this.pathOf(segments.shift()!));
   }
 
-  /** Begins an empty segment, so that the last one can be removed. Without space even for that, the last one stays. */
+  /**
+   * Starts an empty segment, so that the current last segment can be removed. If the disk has no space even for that,
+   * the last segment is kept.
+   */
   private leaveLastSegment(): void {
     const error = errorOf(() => this.beginSegment(this.last.next));
     if (error !== null && !lacksSpace(error)) throw error;
@@ -248,7 +260,10 @@ export class SegmentLog {
     return this.firstIndex;
   }
 
-  /** Gives another directory the log up to the committed log entry `index` (invariant 3). */
+  /**
+   * Copies the log up to the committed log entry `index` into another directory, hard-linking the immutable segments
+   * (invariant 3).
+   */
   copyTo(directory: string, index: number): void {
     const { disk, salt } = this.deps;
     const open = this.segmentOf(index + 1);

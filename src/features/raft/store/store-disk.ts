@@ -5,7 +5,7 @@ import type { Done } from '../region-ports.ts';
 
 export interface StoreDisk {
   readonly files: Files;
-  /** Gives a file a second name. */
+  /** Creates a hard link. */
   link(from: string, to: string): void;
   /** Writes all of `parts`, whose total length is `bytes`. This and `sync` may work in the background. */
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void;
@@ -13,10 +13,10 @@ export interface StoreDisk {
   sync(fd: number, directory: string | null, done: Done): void;
 }
 
-/** The most parts that the system takes in one write. */
+/** The maximum number of buffers in one writev call (IOV_MAX). */
 const MAX_PARTS = 1024;
 
-/** Returns a disk that works on the calling thread. */
+/** Returns a StoreDisk that performs all I/O synchronously on the calling thread. */
 export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
   return {
     files,
@@ -57,23 +57,25 @@ export function lacksSpace(error: NodeJS.ErrnoException): boolean {
 }
 
 /**
- * Returns the error without the system's code: after ENOSPC the driver would try again
- * (rule "a failed fsync is final").
+ * Wraps an error to hide its system error code, so that the driver treats it as permanent. With ENOSPC the driver would
+ * retry (rule "a failed fsync is final").
  */
 export function finalError(cause: Error): Error {
   return new Error(cause.message, { cause });
 }
 
-/** Runs a step that cannot be repeated after an error, and makes any error final. */
+/** Runs a step that must not be retried after an error, and rethrows any error as permanent (`finalError`). */
 export function once(run: () => void): void {
   const error = errorOf(run);
   if (error !== null) throw finalError(error);
 }
 
-/** An older copy of the directory would forget votes and acknowledgements. */
+/**
+ * The advice is not to restore a backup, because an older copy of the directory would lose votes and acknowledgements.
+ */
 const ADVICE = 'Remove this node with CLUSTER FORGET, move its directory away, and let it join as a new node.';
 
-/** Returns the error for damage at byte `offset` of a Raft file, with the advice to replace the node. */
+/** Returns the error for corruption at byte `offset` of a Raft file, with the advice to replace the node. */
 export function damage(path: string, offset: number, errorText: string): DamageError {
   return new DamageError(path, offset, errorText, ADVICE);
 }

@@ -1,9 +1,9 @@
 /**
- * The term and the vote, in two slots on different pages. The newer valid slot counts. A change needs no new space, so
- * a node with a full disk still votes.
+ * Persists currentTerm and votedFor in two slots on different pages. The newer valid slot is used. An update allocates
+ * no space, so a node with a full disk can still vote.
  *
- * A change writes one slot, syncs it, and then copies it to the other. So a torn write leaves the old vote, and damage
- * to one slot loses nothing.
+ * An update writes one slot, syncs it, and then copies it to the other slot. So a torn write leaves the old vote
+ * intact, and corruption of one slot loses nothing.
  */
 import { crc32 } from 'node:zlib';
 import { closeQuietly, type Files, OPEN, readWhole, writeAllParts, writeSynced } from '../../../env/files.ts';
@@ -44,10 +44,13 @@ export function readVote(files: Files, directory: string): { vote: Vote; slot: n
   return { vote, slot };
 }
 
-/** Keeps the file open until `close`; opening throws DamageError. `save` blocks until the vote is on stable storage. */
+/**
+ * Keeps the file open until `close`. The constructor throws DamageError if the file is missing or corrupt. `save`
+ * blocks until the vote is on stable storage.
+ */
 export class VoteFile {
   vote: Vote;
-  /** The slot that has `vote` on stable storage. */
+  /** The slot that contains `vote` on stable storage. */
   private slot: number;
   private readonly files: Files;
   private readonly fd: number;
@@ -66,7 +69,8 @@ export class VoteFile {
     ({ vote: this.vote, slot: this.slot } = readVote(files, directory));
     this.fd = files.open(`${directory}/${VOTE_FILE}`, OPEN.update);
     files.syncData(this.fd);
-    // After a failed sync the page cache can show a vote that the disk lacks, and that no further sync writes.
+    // Rewrite the vote: after a failed sync, the page cache can contain a vote that is not on disk and that no later
+    // sync would write.
     this.save(this.vote);
   }
 

@@ -1,7 +1,7 @@
 /**
- * The users that are in force at one member: the committed ones, and on top of them the changes of its own
- * configuration that the group lacks. Only what has changed since the last start counts, so a restart does not undo ACL
- * commands.
+ * The ACL users that are active on one member: the committed users, overlaid with the changes in the member's own
+ * configuration that the group has not committed yet. Only configuration changes since the last start are applied, so a
+ * restart does not undo ACL commands.
  */
 import { DEFAULT_USER, type UserLine, type Users } from '../../../engine/acl/users.ts';
 import type { GroupUsers, UserLines } from '../core/raft-types.ts';
@@ -11,14 +11,14 @@ import { linesOf, losesLogin } from './user-lines.ts';
 import type { StoredUsers } from './users-file.ts';
 
 export interface MemberUsersDeps {
-  /** It has the users of the configuration when MemberUsers is created. */
+  /** The ACL user table. It must contain the configured users when MemberUsers is created. */
   readonly users: Users;
-  /** Begins to replace the file. */
+  /** Starts replacing the users file in the background. */
   store(stored: StoredUsers): void;
   warn(text: string): void;
 }
 
-/** The rules of each user by name. In a list of changes, undefined stands for a user that is gone. */
+/** Maps each user name to its rules. In `Changes`, undefined means that the user was deleted. */
 type Texts = Map<string, string>;
 type Changes = Map<string, string | undefined>;
 
@@ -35,20 +35,21 @@ function setRules(texts: Texts, name: string, text: string | undefined): void {
 }
 
 /**
- * Changes the table `deps.users`, but closes no connection: it returns the numbers of the users whose clients must go.
+ * Updates the table `deps.users`, but closes no connections: the methods return the numbers of the users whose clients
+ * must be disconnected.
  */
 export class MemberUsers {
   /** The users of the configuration at this start. */
   readonly atStart: UserLines;
-  /** It is undefined until the group has users. Until then those of the configuration are in force. */
+  /** Undefined until the group has committed users. Until then the configured users are active. */
   committed: GroupUsers | undefined;
   private readonly deps: MemberUsersDeps;
-  /** This field and the next are those of StoredUsers. */
+  /** `configured` and `agreedAt` are documented in StoredUsers. */
   private configured: Texts;
   private agreedAt = 0;
   private pending: Changes = new Map();
 
-  /** Puts the stored users in force. */
+  /** Activates the stored users. */
   constructor(deps: MemberUsersDeps, stored: StoredUsers | null) {
     this.deps = deps;
     this.atStart = linesOf(deps.users.all());
@@ -58,12 +59,12 @@ export class MemberUsers {
     else this.resume(stored.users, new Map(stored.configured), stored.agreedAt ?? 0);
   }
 
-  /** True while the group lacks a change of this member's configuration. */
+  /** True while a change in this member's configuration has not been committed by the group. */
   get hasPending(): boolean {
     return this.pending.size > 0;
   }
 
-  /** Returns the users that should be in force, as a new map from names to rules. */
+  /** Returns the users that should be active, as a new map from names to rules. */
   wanted(): Texts {
     const texts = new Map(this.committed?.lines ?? this.atStart);
     for (const change of this.pendingChanges(texts)) setRules(texts, change.name, rulesAfter(change));
@@ -71,9 +72,9 @@ export class MemberUsers {
   }
 
   /**
-   * Puts committed users in force. Returns the numbers of the users whose clients must go: the deleted ones, and with
-   * `isLate` those that lose a password or are switched off. Their clients may have logged in after the group had
-   * revoked that.
+   * Activates committed users. Returns the numbers of the users whose clients must be disconnected: deleted users and,
+   * with `isLate`, users that lose a password or are disabled, because their clients may have logged in after the group
+   * revoked that access.
    */
   adopt(users: GroupUsers, isLate = false): Set<number> {
     const known = this.committed?.revision ?? 0;
@@ -81,7 +82,8 @@ export class MemberUsers {
     if (this.committed === undefined) this.compareFirst(new Map(users.lines));
     this.committed = users;
     this.reviewPending(users);
-    // A member that lags skips revisions. The clients of a user that was deleted and made again must go all the same.
+    // A lagging member skips revisions. Use the history, so that the clients of a user that was deleted and recreated
+    // are still disconnected.
     const endedAt = endsIn(users);
     const before = isLate && known > 0 ? this.deps.users.all() : [];
     const revoked = this.enforce((name) => endedAt(name) > known);
@@ -92,8 +94,8 @@ export class MemberUsers {
   }
 
   /**
-   * Notes that a list which was made from `wanted` is committed as `revision`. Returns the numbers of the users that
-   * this has deleted.
+   * Records that a list built from `wanted` has been committed as `revision`. Returns the numbers of the users that
+   * this deletes.
    */
   settle(revision: number): Set<number> {
     if (!this.hasPending) return new Set();
@@ -105,7 +107,7 @@ export class MemberUsers {
     return deleted;
   }
 
-  /** Notes that the next start will find these users in the configuration, and that they are no news then. */
+  /** Records that the configuration now contains these users, so that the next start does not treat them as changes. */
   recordConfigured(lines: UserLines): void {
     const configured = new Map(lines);
     for (const name of this.pending.keys()) setRules(configured, name, this.configured.get(name));
@@ -131,7 +133,7 @@ export class MemberUsers {
     return [...pending].map(([name, now]) => ({ name, now, before: configured.get(name), inGroup: group.get(name) }));
   }
 
-  /** Drops the pending changes that the group has already, or must not get. */
+  /** Drops the pending changes that the group already has, or that must not be applied to it. */
   private reviewPending(users: GroupUsers): void {
     const { agreedAt } = this;
     const endedAt = endsIn(users);
@@ -149,7 +151,10 @@ export class MemberUsers {
     this.warnOf('The configuration is ignored for these users, because the group has changed them later', outdated);
   }
 
-  /** A new member follows its group, unless that would take away the protection of its default user. */
+  /**
+   * Compares the configuration with the first users received from the group. A new member adopts the group's users,
+   * unless that would remove the protection of its default user.
+   */
   private compareFirst(group: Texts): void {
     const others = differences(group, this.configured);
     if (isLessProtected(group.get(DEFAULT_USER), this.configured.get(DEFAULT_USER))) {
@@ -169,8 +174,8 @@ export class MemberUsers {
   }
 
   /**
-   * Puts the wanted users in force. A user for which `wasDeleted` holds is made anew. Returns the numbers of the users
-   * that are gone.
+   * Activates the users returned by `wanted`. A user for which `wasDeleted` returns true is deleted and recreated.
+   * Returns the numbers of the users that no longer exist.
    */
   private enforce(wasDeleted: (name: string) => boolean = () => false): Set<number> {
     const { users } = this.deps;

@@ -1,6 +1,6 @@
 /**
- * The users of a group on the acceptor: it turns commands into new lists, one at a time, and closes the connections
- * that committed lists revoke.
+ * Manages the group's ACL users on the acceptor: turns ACL commands into new user lists, one at a time, and closes the
+ * connections that a committed list revokes.
  */
 import { setUserError } from '../../../commands/connection/acl.ts';
 import { DEFAULT_USER, type ListedUser, OPEN_TO_ALL } from '../../../engine/acl/users.ts';
@@ -33,7 +33,7 @@ export interface UserCommand {
 
 const errorReply = (text: string): string => `-${text.replace(/[\r\n]/g, ' ')}\r\n`;
 
-/** Answers TRYAGAIN if 1024 changes wait already, or if a change cannot be made in time. */
+/** Serializes user changes. Replies TRYAGAIN if 1024 changes are already waiting, or if a change times out. */
 export class UserChanges {
   readonly member: MemberUsers;
   private readonly acceptor: Acceptor;
@@ -41,12 +41,15 @@ export class UserChanges {
   private readonly file: UsersFile;
   private queue: Promise<unknown> = Promise.resolve();
   private waiting = 0;
-  /** The client whose change is under way. If that revokes its own user, it is closed after its reply. */
+  /**
+   * The client whose change is in progress. If the change revokes that client's own user, the client is closed after
+   * its reply.
+   */
   private running: { session: number; isRevoked: boolean } | null = null;
   private lastError = '';
 
   /**
-   * Puts the stored users in force, so it must be created before a port opens. `ask` sends a request to the Raft
+   * Activates the stored users, so it must be constructed before any port opens. `ask` sends a request to the Raft
    * thread. Throws DamageError.
    */
   constructor(
@@ -66,7 +69,10 @@ export class UserChanges {
     if (!fitsGroup([...this.member.wanted()])) acceptor.startup.fatal(`${TOO_MANY_USERS}. The configuration has more.`);
   }
 
-  /** Repeats what has failed. Call it once, when the Raft thread runs. */
+  /**
+   * Periodically retries failed writes of the users file and uncommitted configuration changes. Call it once, after the
+   * Raft thread has started.
+   */
   async upkeep(): Promise<void> {
     void this.file.flush();
     if (this.member.hasPending && this.waiting === 0) {
@@ -78,14 +84,14 @@ export class UserChanges {
     this.acceptor.host.after(RETRY_MS, () => this.acceptor.host.watch(this.upkeep()));
   }
 
-  /** Puts committed users in force, and tells the Raft thread when no client has more than they allow. */
+  /** Activates committed users, and notifies the Raft thread once no client retains access that they revoke. */
   async adopt(users: GroupUsers, isLate: boolean): Promise<void> {
     this.closeClientsOf(this.member.adopt(users, isLate));
     await this.finishChange();
     await this.ask({ kind: 'users-applied', revision: users.revision });
   }
 
-  /** Carries out a command, and answers it. */
+  /** Executes an ACL command, and sends its reply. */
   async answer(asker: Asker, command: UserCommand): Promise<void> {
     if (this.waiting >= MAX_WAITING)
       return this.acceptor.answer(asker, errorReply('TRYAGAIN Too many changes of users are waiting'));
@@ -103,14 +109,14 @@ export class UserChanges {
     const endMs = host.clock.uptimeMs() + ms;
     this.waiting++;
     const result = this.queue.then(() => run(endMs)).finally(() => this.waiting--);
-    // The caller gets the error.
+    // Keep the queue going after an error; the caller receives the error through `result`.
     this.queue = result.catch(() => {});
     return result;
   }
 
   /**
-   * Returns the reply. Even a change without effect goes through the log, because this member's users may be out of
-   * date.
+   * Commits a command, or with null the pending configuration changes, and returns the RESP reply. Even a change
+   * without effect goes through the log, because this member's users may be out of date.
    */
   private async commit(command: UserCommand | null, endMs: number): Promise<string> {
     const { member } = this;
@@ -125,7 +131,8 @@ export class UserChanges {
       if (reply.startsWith('-')) return reply;
       const lines = [...texts];
       if (!fitsGroup(lines)) return errorReply(`ERR ${TOO_MANY_USERS}`);
-      // Otherwise a user that was revoked while its command waited, or at a member that lags, could make itself again.
+      // Reject the command if its author's user has changed. Otherwise a user that was revoked while the command
+      // waited, or on a lagging member, could recreate itself.
       if (command !== null && this.hasChanged(command.author) && JSON.stringify(lines) !== JSON.stringify(inForce))
         return errorReply('TRYAGAIN The user of this connection has been changed meanwhile');
       const users = nextRevision(member.committed!, lines, inForce);
@@ -145,14 +152,17 @@ export class UserChanges {
     return this.acceptor.users.withNumber(number)?.text !== text;
   }
 
-  /** Waits until revoked subscribers are closed and the file is written. A hanging disk gets one election timeout. */
+  /**
+   * Waits until revoked subscribers are closed and the users file is written. Waits at most one election timeout for
+   * the disk.
+   */
   private async finishChange(): Promise<void> {
     await this.checkSubscribers();
     const flushed = new DiskWaits(this.acceptor.memory.journal).measureAsync('admin', this.file.flush());
     await Promise.race([flushed, pause(this.acceptor.settings.number('raft-election-timeout'))]);
   }
 
-  /** Applies a change to the rules by name. Returns the reply of the command. */
+  /** Applies a change to `texts`, the map from user names to rules. Returns the command's RESP reply. */
   private edit(texts: Map<string, string>, change: UserChange): string {
     const { users, settings } = this.acceptor;
     if (change.kind === 'delete') return `:${change.names.filter((name) => texts.delete(name)).length}\r\n`;

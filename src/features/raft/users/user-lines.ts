@@ -1,7 +1,7 @@
 /** The users of a group as plain data. */
 import type { Members, UserLines } from '../core/raft-types.ts';
 
-/** The version of a group that has users (../group-version.ts). */
+/** The lowest group version that replicates ACL users (../group-version.ts). */
 export const VERSION_WITH_USERS = 2;
 /** The users must fit into one frame between members, together with the nodes and the records of former users. */
 const MAX_USERS_BYTES = 192 * 1024;
@@ -17,12 +17,12 @@ export function linesOf(users: readonly { name: string; text: string }[]): UserL
   return users.map(({ name, text }) => [name, text]);
 }
 
-/** Returns the flags and hashed passwords, with which the rules of a user begin (`User.text`). */
+/** Returns the prefix of a user's rules (`User.text`) that contains the flags and password hashes. */
 export function loginOf(text: string): string {
   return /^(on|off)( nopass)? \S+( #\w+)*/.exec(text)?.[0] ?? '';
 }
 
-/** Returns true if the rules, in the form of `User.text`, are those of a user that is on and has nopass. */
+/** Returns true if the rules, in the format of `User.text`, describe an enabled user with `nopass`. */
 export function needsNoPassword(text = ''): boolean {
   return text.startsWith('on nopass ');
 }
@@ -36,7 +36,7 @@ export function losesLogin(before: string, after: string): boolean {
     .some((word) => !word.endsWith('-payload') && !kept.includes(word));
 }
 
-/** Returns the members for places that need no users, and have no space for them. */
+/** Returns the membership without its users, for uses that do not need them and have limited space. */
 export function withoutUsers({ users: _, ...members }: Members): Members {
   return members;
 }

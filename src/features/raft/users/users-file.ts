@@ -8,23 +8,20 @@ const USERS_FILE = 'users';
 
 export interface StoredUsers {
   readonly users: GroupUsers;
-  /**
-   * The users of this member's configuration, as far as the group has been told. It is null before the member's first
-   * start.
-   */
+  /** The users in this member's configuration, as last reported to the group. Null before the member's first start. */
   readonly configured: UserLines | null;
-  /** The revision at which the group last agreed with a change of that configuration. */
+  /** The revision at which the group last accepted a change from this member's configuration. */
   readonly agreedAt?: number;
 }
 
-/** Returns what the directory of a node has, or null. Throws DamageError. */
+/** Returns the users stored in a node's directory, or null if there are none. Throws DamageError. */
 export function readUsers(files: Files, directory: string): StoredUsers | null {
   return readCheckedJson<StoredUsers>(files, `${directory}/${USERS_FILE}`);
 }
 
 /**
- * Stores the users that a new node has got from its group, or removes those that an interrupted first start has left.
- * Call it before the identity is stored.
+ * Stores the users that a new node has received from its group or, if `users` is undefined, removes a file left by an
+ * interrupted first start. Call it before the identity is stored.
  */
 export function storeFirstUsers(files: Files, directory: string, users: GroupUsers | undefined): void {
   if (users === undefined) return files.remove(`${directory}/${USERS_FILE}`);
@@ -33,14 +30,14 @@ export function storeFirstUsers(files: Files, directory: string, users: GroupUse
 
 export interface UsersFileDeps {
   readonly directory: string;
-  /** Takes this many bytes out of the reserve of the disk. */
+  /** Releases this many bytes from the disk reserve. */
   makeRoom(bytes: number): Promise<unknown>;
   warn(text: string): void;
 }
 
 /**
- * Writes the file of a running member. The thread pool does the work, so a hanging disk keeps no client from connecting
- * or from being closed.
+ * Writes the users file of a running member. The I/O runs in the thread pool, so a hanging disk does not prevent
+ * clients from connecting or being closed.
  */
 export class UsersFile {
   private readonly deps: UsersFileDeps;
@@ -58,8 +55,8 @@ export class UsersFile {
   }
 
   /**
-   * Resolves when the file has the newest users, or when a write has failed. A failure is logged, and the next call
-   * tries again.
+   * Resolves when the file contains the newest users, or when a write has failed. A failure is logged, and the next
+   * call retries.
    */
   flush(): Promise<void> {
     if (this.unsaved === null) return Promise.resolve();

@@ -1,6 +1,6 @@
 /**
- * Decides which records of the replication stream are changes for a reader of the feed, and writes them as it gets
- * them.
+ * Selects the records of the replication stream that a change feed reader receives, and encodes them in the reply
+ * format of FEED READ.
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -11,10 +11,16 @@ import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { GlobPattern } from '../../../storage/keyspace/patterns/glob-pattern.ts';
 
-/** Every other record counts as a change, also one that this server does not know: the feed must have no silent gap. */
+/**
+ * The commands that change no data. Every other record counts as a change, even an unknown command, because the feed
+ * must never skip a change silently.
+ */
 const NO_CHANGES: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish']);
 
-/** Passes a record if any of its keys fits `pattern`. Scripts, and changes without keys, pass with every pattern. */
+/**
+ * Accepts a record if any of its keys matches `pattern`. Scripts and changes without keys are accepted regardless of
+ * the pattern.
+ */
 export class FeedChanges {
   private readonly commands: CommandDirectory;
   private readonly pattern: GlobPattern;
@@ -26,14 +32,15 @@ export class FeedChanges {
     this.pattern = pattern;
   }
 
-  /** Writes `[db, keys, command]`. Returns false, and writes nothing, if the reader does not want the record. */
+  /** Writes `[db, keys, command]`. Returns false, and writes nothing, if the record is filtered out. */
   write(db: number, record: Args, out: ReplyWriter): boolean {
     const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
     const command = this.commands.lookupOwn(args);
     if (command !== null && NO_CHANGES.has(command.fullName)) return false;
     if (args.count > this.keys.length) this.keys = newArray(Int32Array, args.count);
     const { keys } = this;
-    // A script, which old masters send, may change keys that it does not name.
+    // Ignore the declared keys of a script (sent by masters before Redis 7), because a script may change keys that it
+    // does not declare.
     const namesKeys = command !== null && !command.isScript && command.arityFits(args.count);
     const count = namesKeys ? Math.max(keyPositions(command, args, keys), 0) : 0;
     if (count > 0 && !this.matches(args, count)) return false;

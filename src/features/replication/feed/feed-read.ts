@@ -13,7 +13,10 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { KeptHistory } from '../../../storage/backlog/stream-marks.ts';
 import type { FeedChanges } from './feed-changes.ts';
 
-/** A call begins no further transaction after this much of the stream, so that other clients get their turn. */
+/**
+ * A call starts no further transaction after reading this many bytes of the replication stream, so that other clients
+ * are not starved.
+ */
 const STEP_BYTES = 512 * 1024;
 const FIRST_BYTES = 256;
 
@@ -41,24 +44,24 @@ export function positionText(id: string, offset: number): string {
   return `${id}-${offset}`;
 }
 
-/** Returns the error that says why the feed cannot be read at all, or null. */
+/** Returns the error reply if the change feed is unavailable, or null. */
 export function feedRefusal(log: StreamLog): string | null {
   if (log.marks.feedBytes === 0) return FEED_ERROR.off;
   return log.isOpen ? null : FEED_ERROR.notBegun;
 }
 
-/** Is used by calling `advance` until that returns true or the client stops waiting, and then `answer`. */
+/** Call `advance` until it returns true or the client stops waiting, then call `answer`. */
 export class FeedRead {
   private readonly log: StreamLog;
   private readonly changes: FeedChanges;
   private readonly maxEntries: number;
   private id: string;
   private offset: number;
-  /** The database in force at the position, or null until the position has been checked. */
+  /** The database selected at the current position, or null until the position has been validated. */
   private db: number | null = null;
   private head = 0;
   private error: string | null = null;
-  /** The changes of all entries, one after the other. */
+  /** The encoded changes of all entries, concatenated. */
   private readonly written = new ReplyWriter(FIRST_BYTES);
   /** Three numbers for each entry: the offset after it, the number of its changes, and their end in `written`. */
   private readonly entries: number[] = [];
@@ -71,7 +74,10 @@ export class FeedRead {
     this.maxEntries = maxEntries;
   }
 
-  /** Reads on. Returns false if it has reached the end of the stream and found nothing, so the client may wait. */
+  /**
+   * Reads further transactions. Returns false if it reached the end of the replication stream without a result, so the
+   * client may block.
+   */
   advance(): boolean {
     const history = this.log.history();
     this.error = this.log.isStandby ? FEED_ERROR.unknown : (feedRefusal(this.log) ?? this.refusal(history));
@@ -80,12 +86,15 @@ export class FeedRead {
     this.head = history.head;
     if (this.offset === this.head) return false;
     const error = this.readRecords();
-    // A full synchronization may have replaced the bytes meanwhile.
+    // Check the history again: a full synchronization may have replaced the backlog during the read.
     this.error = this.isIn(this.log.history()) ? error : FEED_ERROR.unknown;
     return this.error !== null || this.entries.length > 0 || this.offset < this.head;
   }
 
-  /** Returns the error, or null. A waiting read runs outside any command, so nobody else would catch a refusal. */
+  /**
+   * Returns the error reply, or null. Allocation failures are caught here, because a blocked read runs outside any
+   * command and nothing else would catch them.
+   */
   private readRecords(): string | null {
     try {
       return this.checkPosition() ?? this.collect();
@@ -105,7 +114,10 @@ export class FeedRead {
     return this.offset < history.oldest ? FEED_ERROR.gone : null;
   }
 
-  /** Finds the database at the position. Returns the error, or null. */
+  /**
+   * Verifies that the position is a transaction boundary, and finds the database selected there. Returns the error
+   * reply, or null.
+   */
   private checkPosition(): string | null {
     if (this.db !== null) return null;
     const mark = this.log.markUpTo(this.offset);
@@ -128,7 +140,7 @@ export class FeedRead {
     while (this.offset < stop && entries.length < 3 * this.maxEntries) {
       const found = records.next();
       if (found === 'end') break;
-      // If there are entries already, the next call gets the error.
+      // Return the entries collected so far, if any. The client's next call then gets the error.
       if (found === 'gone' || found === 'too large') return entries.length > 0 ? null : FEED_ERROR[found];
       if (found === 'command' && this.changes.write(records.db, records.args, written)) changes++;
       if (records.inTransaction) continue;
@@ -144,7 +156,8 @@ export class FeedRead {
   answer(reply: ReplyWriter): void {
     if (this.error !== null) return reply.error(this.error);
     const { entries, written, id } = this;
-    // After CLIENT UNBLOCK the answer comes later than the reading. A leader may have lost these changes meanwhile.
+    // Check the history again: after CLIENT UNBLOCK the reply is written later than the read, and a deposed Raft leader
+    // may have lost these changes in between.
     if (entries.length > 0 && !this.isIn(this.log.history())) return reply.error(FEED_ERROR.unknown);
     reply.array(3);
     reply.bulkText(positionText(id, this.offset));

@@ -1,4 +1,4 @@
-/** Answers FEED READ for the clients of one thread, and keeps those that wait for changes. */
+/** Answers FEED READ for the clients of one thread, and tracks the clients that are blocked waiting for changes. */
 
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
@@ -34,7 +34,8 @@ export class FeedReaders {
   read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void {
     if (read.advance() || timeoutMs === null) return this.answer(session, read, reply);
     const { replication } = session.server;
-    // The second read finds what came before the registration (rule "register, then check again").
+    // Read again after registering, to find changes that arrived before the registration
+    // (rule "register, then check again").
     replication.countFeeder(this.worker, 1);
     if (read.advance()) {
       replication.countFeeder(this.worker, -1);
@@ -48,7 +49,10 @@ export class FeedReaders {
     this.purgeAt = 2 * this.waiting.size;
   }
 
-  /** Lets the waiting clients read again, because the stream may have grown, or its history may have ended. */
+  /**
+   * Retries the reads of all blocked clients, because the replication stream may have grown or its history may have
+   * ended.
+   */
   continue(): void {
     if (this.waiting.size === 0) return;
     // The loop runs over a copy: a client that gets its reply may wait again at once.
@@ -74,7 +78,8 @@ export class FeedReaders {
   }
 
   private answer(session: Session, read: FeedRead, reply: ReplyWriter): void {
-    // A record is in its journal before it is in the stream (rule "durable before visible").
+    // Delay the reply until all journals are as durable as required. That covers the returned changes, because a record
+    // is journaled before it enters the replication stream (rule "durable before visible").
     for (let shard = 0; shard < session.server.shards; shard++) this.batch.touch(shard);
     read.answer(reply);
   }

@@ -1,4 +1,4 @@
-/** feed-backlog-size: a master records its changes for the change feed, also without replicas. */
+/** Implements feed-backlog-size: a master records its changes for the change feed even when it has no replicas. */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -15,7 +15,7 @@ export function switchFeed(settings: SettingsStore, access: ShardAccess, stream:
   if (bytes === 0 || stream.isOpen || stream.isStandby) return;
   // A replica gets its history from its master.
   if (stream.follows || settings.text('replicaof') !== '') return;
-  // The history needs a new id: the old one has been shown while changes were not recorded.
+  // Use a new replication ID, because the old ID was visible to clients while changes were not being recorded.
   stream.adopt({ id: newHistoryId(), offset: stream.headNow(), db: -1, dialect: stream.dialect.name });
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }

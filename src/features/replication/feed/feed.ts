@@ -14,7 +14,7 @@ import { FEED_ERROR, type FeedPosition, FeedRead, feedRefusal, positionText } fr
 const POSITION = /^([0-9a-f]{40})-(\d{1,16})$/;
 const MAX_POSITION_BYTES = 57;
 
-/** Returns the error that says why this member of a group has no feed, or null. */
+/** Returns the error reply if this server is a Raft member that cannot serve the change feed, or null. */
 function groupRefusal({ server: { placement, replication, journals } }: Session): string | null {
   if (!journals[0].feedsKeeper) return null;
   if (placement!.hasRegions) return FEED_ERROR.regions;

@@ -1,10 +1,10 @@
 /**
- * How far the stream may be sent (rule "durable before visible"). With `appendfsync always`, replicas get only what is
- * on the master's disk. An operation publishes to its journals before it appends to the stream, so the ends of the
- * journals cover the head that was read before them.
+ * Computes how much of the replication stream may be sent (rule "durable before visible"). With `appendfsync always`,
+ * replicas receive only what is on the master's disk. An operation publishes to its journals before it appends to the
+ * stream, so journal end positions that are read after the stream's head cover that head.
  *
- * In a group, durable means committed. When the server stops leading, its durable positions jump over what is not. The
- * history ends before that, so the caller must check the history after each call.
+ * With Raft, durable means committed. When the server loses leadership, its durable positions skip over uncommitted
+ * changes. The replication history ends before that happens, so the caller must check the history after each call.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { areSynced } from '../../../engine/api/records/journal-positions.ts';
@@ -16,11 +16,14 @@ import { SyncedOffset } from '../synced-offset.ts';
 export interface DurableHeadDeps {
   readonly log: StreamLog;
   readonly durability: WorkerDurability;
-  /** Has the durability rules in force. */
+  /** Provides the current durability rules. */
   readonly ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
 }
 
-/** Belongs to one worker. Where no sync or commit must be awaited, `now` is simply the head of the stream. */
+/**
+ * One instance belongs to one worker. If no fsync or Raft commit has to be awaited, `now` returns the head of the
+ * replication stream.
+ */
 export class DurableHead {
   private readonly deps: DurableHeadDeps;
   private readonly synced = new SyncedOffset(0, (positions) => this.isSynced(positions));
@@ -30,15 +33,15 @@ export class DurableHead {
   }
 
   /**
-   * Returns the offset up to which the stream may be sent. If that is less than the head, the thread is woken when it
-   * has grown.
+   * Returns the offset up to which the replication stream may be sent. If that is less than the head, this thread is
+   * woken when the offset advances.
    */
   now(): number {
     const { log, durability, ctx } = this.deps;
     const head = log.headNow();
     if (durability.journals[0].feedsKeeper) return this.synced.update(head, durability.journals);
     ctx.refreshRules();
-    // A broken disk delays nothing here, just as it delays no reply of a read.
+    // A disk failure does not delay replication, just as it does not delay the replies to reads.
     if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);
     return this.synced.update(head, durability.journals.filter(this.mustBeSynced));
   }

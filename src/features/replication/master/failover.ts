@@ -1,8 +1,9 @@
 /**
- * FAILOVER, on the acceptor: a replica becomes the master, this server becomes its replica, and no write is lost.
+ * Coordinated FAILOVER, on the acceptor: a replica becomes the master, this server becomes its replica, and no write is
+ * lost.
  *
- *   none ── start ──► waiting: writes pause ── a replica has everything ──► handing over: this server connects to it ──► none
- *                        │ abort, or too late without FORCE                    │ it refuses, or is gone: master again
+ *   none ── start ──► waiting: writes pause ── a replica has caught up ───► handing over: this server connects to it ──► none
+ *                        │ abort, or timeout without FORCE                     │ rejected or unreachable: master again
  *                        └───────────────────────► none ◄──────────────────────┘
  */
 
@@ -38,7 +39,7 @@ export class Failover {
 
   async start(order: FailoverRequest): Promise<void> {
     const { host, stream, clientPause, log } = this.deps;
-    // Two clients may have asked at the same time.
+    // Ignore a second request: two clients may have sent FAILOVER at the same time.
     if (this.order !== null) return;
     this.order = order;
     this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.uptimeMs() + order.timeoutMs;
@@ -51,9 +52,10 @@ export class Failover {
   private look(order: FailoverRequest): void {
     const { host, stream, clientPause } = this.deps;
     if (this.order !== order) return;
-    // This is read before the offset, which must include the deletions.
+    // Read this before the offset, so that the offset includes the deletions of a MIGRATE that has just finished.
     const { isMovingKeys } = clientPause;
-    // The offset is read each time, because a PUBLISH that began before the pause needs no latch.
+    // Read the offset again on every poll: a PUBLISH that began before the pause takes no latch, and can still advance
+    // it.
     const offset = stream.askForAll();
     const replicas = stream.replicas.all();
     const complete = order.candidates.find(({ client }) =>
@@ -76,8 +78,8 @@ export class Failover {
   }
 
   /**
-   * Ends the hand-over after the chosen replica has answered, or cannot be reached. An empty `errorText` means that it
-   * is the master now.
+   * Completes the handover after the target replica has replied or proved unreachable. An empty `errorText` means that
+   * the target is now the master.
    */
   answered(errorText: string): Promise<void> {
     return this.endHandOver(

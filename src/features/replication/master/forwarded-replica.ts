@@ -1,6 +1,6 @@
 /**
- * A replica that has connected to a member without a stream. The leader serves it through a tunnel, and is the one that
- * lists and counts it.
+ * A replica that is connected to a Raft member other than the leader. The leader serves the replica through a tunnel,
+ * and only the leader lists and counts it.
  */
 
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
@@ -8,7 +8,10 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 
-/** Returns the commands by which a replica with these options asks for the data. `request` is null for SYNC. */
+/**
+ * Returns the REPLCONF and PSYNC (or SYNC) commands that a replica with these options sends. `request` is null for
+ * SYNC.
+ */
 export function requestCommands(options: ReplicaOptions, request: SyncRequest | null): string[][] {
   const { ip, port, dialect, content } = options;
   const pairs: [isSet: boolean, name: string, value: string][] = [
@@ -26,24 +29,27 @@ export function requestCommands(options: ReplicaOptions, request: SyncRequest | 
     [content !== 'all', 'rdb-filter-only', content === 'functions' ? content : ''],
   ];
   const words = pairs.flatMap(([isSet, ...pair]) => (isSet ? pair : []));
-  // No offset that a stream can reach is larger, and a larger number would be written with an exponent.
+  // Clamp the offset: no stream reaches a larger one, and a larger number could be formatted with an exponent.
   const offset = Math.min(Math.max((request?.position ?? 0) + 1, -1), Number.MAX_SAFE_INTEGER);
   const last = request === null ? ['SYNC'] : ['PSYNC', request.id, String(offset)];
-  // A user who has sent no REPLCONF may lack the right to it.
+  // Send REPLCONF only if the replica did, because its ACL user may not be permitted to run that command.
   return words.length === 0 ? [last] : [['REPLCONF', ...words], last];
 }
 
-/** Passes the replica's acknowledgements through `tunnel`, except with `isRdbOnly`. `end` closes the tunnel. */
+/** Forwards the replica's acknowledgements through `tunnel`, unless `isRdbOnly` is set. `end` closes the tunnel. */
 export class ForwardedReplica implements ReplicaFeedLink {
   private readonly session: Session;
   private readonly tunnel: StreamTunnel;
   private readonly isRdbOnly: boolean;
   private readonly all: Set<ForwardedReplica>;
-  /** Two times in monotonic ms: the last sign of life that the leader was told of, and when output last left. */
+  /**
+   * In monotonic ms: `toldMs` is the time of the last replica activity that was forwarded to the leader, and `sentMs`
+   * is when output to the replica was last flushed.
+   */
   private toldMs: number;
   private sentMs = 0;
 
-  /** The replica adds itself to `all`, and stays there until it ends. */
+  /** Adds this object to `all`. `end` removes it. */
   constructor(session: Session, tunnel: StreamTunnel, isRdbOnly: boolean, all: Set<ForwardedReplica>) {
     this.session = session;
     this.tunnel = tunnel;
@@ -64,13 +70,14 @@ export class ForwardedReplica implements ReplicaFeedLink {
 
   private tell(words: readonly string[]): void {
     this.toldMs = this.session.nowMs;
-    // The leader closes behind a backup. If it got bytes then, its system would drop the end of the snapshot.
+    // The leader closes the connection after an RDB-only transfer. If it received data at that point, its kernel would
+    // discard the unsent end of the snapshot.
     if (!this.isRdbOnly) this.tunnel.send(words);
   }
 
   /**
-   * Disconnects a replica that does not read, and tells the leader that one which loads its snapshot is alive. It is
-   * called every second.
+   * Disconnects a replica that has stopped reading, and forwards the keepalives of a replica that is loading its
+   * snapshot to the leader. Called every second.
    */
   sweep(nowMs: number): void {
     const { peer, server, nowMs: heardMs } = this.session;

@@ -1,7 +1,7 @@
 /**
- * One snapshot for a group of replicas. It runs on the acceptor.
+ * One full synchronization: a single snapshot that is sent to one or more replicas. Runs on the acceptor.
  *
- *   cut: under all latches the replicas get their position in the stream ──► in a group: wait for its commit ──► +FULLRESYNC
+ *   snapshot point: under all latches the replicas get their offset ──► with Raft: wait for its commit ──► +FULLRESYNC
  *    ├──► to disk:   the background thread writes a file; more replicas can join ──► workers send it
  *    └──► diskless:  the background thread writes into a pipe, while workers send from it
  */
@@ -27,7 +27,10 @@ import type { SyncStep, WaitingReplica } from '../sync-messages.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
 const PROOF_POLL_MS = 1;
-/** The wait is short, because the group cannot take a snapshot of its own meanwhile. */
+/**
+ * How long to wait for Raft to commit the snapshot point. The timeout is short, because Raft cannot take its own
+ * snapshot during the wait.
+ */
 const PROOF_TIMEOUT_MS = 10_000;
 const NOT_LEADER = 'this member has stopped leading its group';
 const GAVE_WAY = 'the group cannot wait any longer for a snapshot of its own';
@@ -38,7 +41,7 @@ export interface FullSyncDeps {
   readonly log: Log;
   readonly files: Files;
   readonly access: ShardAccess;
-  /** The shared words that SAVE indexes. */
+  /** The shared snapshot state, indexed by the SAVE constants. */
   readonly saves: Float64Array;
   readonly snapshots: Snapshots;
   readonly stream: StreamLog;
@@ -48,7 +51,10 @@ export interface FullSyncDeps {
   readonly dataKeeper: () => Pick<DataKeeper, 'beginProof' | 'isDiskFull'> | undefined;
 }
 
-/** Returns true if both ask for the same content, and agree in being foreign and in wanting only the snapshot. */
+/**
+ * Returns true if two replicas can receive the same snapshot: they request the same content, both or neither are
+ * foreign (not Skein), and both or neither are RDB-only.
+ */
 export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean {
   const [one, other] = [a.options, b.options];
   const isSameKind = isForeignReplica(one) === isForeignReplica(other) && one.isRdbOnly === other.isRdbOnly;
@@ -56,17 +62,21 @@ export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean 
 }
 
 /**
- * Is run once, for replicas that can share a snapshot. After a failure `run` tells each of them, and still resolves.
+ * Call `run` once. All replicas must satisfy `canShareSnapshot`. On failure, `run` notifies each replica and still
+ * resolves.
  */
 export class FullSync {
-  /** True if a diskless transfer has lost a replica while the memory for snapshots was full, or had to give way. */
+  /**
+   * True if a diskless transfer dropped a replica while snapshot memory was full, or was aborted in favour of a Raft
+   * snapshot.
+   */
   wasTooSlow = false;
   private readonly deps: FullSyncDeps;
   private readonly replicas: WaitingReplica[];
   private readonly isDiskless: boolean;
-  /** The position of the snapshot in the stream, or null before the cut. */
+  /** The snapshot's position in the replication stream, or null before the snapshot point. */
   private start: Extract<SyncStep, { kind: 'cut' }> | null = null;
-  /** Tests whether the cut is committed. It is null if it is, or if the server is in no group. */
+  /** Returns whether Raft has committed the snapshot point. Null once it is committed, and without Raft. */
   private proof: (() => boolean) | null = null;
   private hasLostLead = false;
   private isStopped = false;
@@ -78,8 +88,8 @@ export class FullSync {
   }
 
   /**
-   * Returns true if the replica gets this snapshot, too. A backup does not join: it must have all that was written
-   * before it was asked for.
+   * Attaches a replica to this running snapshot if possible, and returns true on success. An RDB-only replica (a
+   * backup) never joins, because its snapshot must contain every write made before its request.
    */
   join(replica: WaitingReplica): boolean {
     const { start } = this;
@@ -100,16 +110,22 @@ export class FullSync {
     saves[SAVE.stop] = 1;
   }
 
-  /** Ends a diskless transfer, which takes as long as its slowest replica wants. */
+  /**
+   * Aborts a diskless transfer so that Raft can take a snapshot. Such a transfer would otherwise last as long as its
+   * slowest replica takes.
+   */
   giveWay(): void {
     if (!this.isDiskless) return;
     this.wasTooSlow = true;
     this.deps.saves[SAVE.stop] = 1;
   }
 
-  /** Notes that the server has stopped leading its group. A snapshot whose cut is committed goes on. */
+  /**
+   * Records that this server has lost Raft leadership. A snapshot whose snapshot point is already committed continues.
+   */
   recordLostLead(): void {
-    // A later cut may find the server leading again.
+    // Only a pending commit is affected. If the snapshot point has not been taken yet, the server may be the leader
+    // again by then.
     this.hasLostLead = this.proof !== null;
   }
 
@@ -145,12 +161,16 @@ export class FullSync {
     return this.isDiskless ? this.throughPipe(cut, shards) : this.throughFile(cut, shards);
   }
 
-  /** Notes the snapshot's position in the stream, under all latches. Returns false if there is no data to send. */
+  /**
+   * Records the snapshot's position in the replication stream, under all latches. Returns false if the server is
+   * loading or is not the Raft leader.
+   */
   private beginStream(): boolean {
     const { stream, access, dataKeeper } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0 || stream.isStandby) return false;
     this.proof = dataKeeper()?.beginProof() ?? null;
-    // A backup needs no stream, which would cost each write until repl-backlog-ttl is over.
+    // Do not start the replication stream for an RDB-only replica: recording it would add cost to every write until
+    // repl-backlog-ttl expires.
     const { isRdbOnly } = this.replicas[0].options;
     const offset = isRdbOnly ? stream.headNow() : stream.cut(this.replicas);
     if (!isRdbOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
@@ -158,7 +178,10 @@ export class FullSync {
     return true;
   }
 
-  /** Waits until the cut is committed (rule "only commits leave a group"). Returns the error, or ''. */
+  /**
+   * Waits until Raft has committed the snapshot point (rule "only commits leave a group"). Returns an error message, or
+   * '' on success.
+   */
   private async awaitProof(isProved: () => boolean): Promise<string> {
     const { host, saves } = this.deps;
     const endMs = host.clock.uptimeMs() + PROOF_TIMEOUT_MS;
@@ -172,7 +195,10 @@ export class FullSync {
     return '';
   }
 
-  /** Ends a snapshot that nobody may get. Only the background thread can release the old bytes. */
+  /**
+   * Discards a snapshot that must not be sent. It still starts the write, with the stop flag set, because only the
+   * background thread can release the copy-on-write memory.
+   */
   private async discard(cut: Cut, shards: number[]): Promise<void> {
     const { saves, files } = this.deps;
     const file = this.fileOf(shards);
@@ -228,7 +254,10 @@ export class FullSync {
     return result;
   }
 
-  /** Returns the dialect of the snapshot. That of a foreign replica is the stream's (stream-dialect.ts). */
+  /**
+   * Returns the dialect of the snapshot. A foreign replica gets the dialect of the replication stream
+   * (stream-dialect.ts).
+   */
   private dialect(): DialectName {
     const [{ options }] = this.replicas;
     if (isForeignReplica(options)) return this.start!.dialect;

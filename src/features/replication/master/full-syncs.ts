@@ -1,11 +1,14 @@
-/** Decides when the replicas that wait get a snapshot, and which of them share it. It runs on the acceptor. */
+/**
+ * Schedules full synchronizations: decides when waiting replicas get a snapshot, and which replicas share one. Runs on
+ * the acceptor.
+ */
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { WaitingReplica } from '../sync-messages.ts';
 import { canShareSnapshot, FullSync, type FullSyncDeps } from './full-sync.ts';
 
 /**
- * No full sync begins for this time after a group has demanded a snapshot. It is several times the interval at which
- * the group tries.
+ * No full sync starts for this time after Raft has requested a snapshot. It is several times the interval at which Raft
+ * retries.
  */
 const GIVE_WAY_MS = 1000;
 
@@ -15,7 +18,10 @@ export class FullSyncs {
   /** The waiting replicas, oldest first. `sinceMs` is an uptime in ms. */
   private waiting: (WaitingReplica & { sinceMs: number })[] = [];
   private running: FullSync | null = null;
-  /** True if a replica was too slow for the last diskless transfer. From a file it can read at its own pace. */
+  /**
+   * True if a replica was too slow for the last diskless transfer. The next transfer then uses a file, which each
+   * replica can read at its own pace.
+   */
   private needsFile = false;
   private givesWayUntilMs = 0;
 
@@ -38,15 +44,15 @@ export class FullSyncs {
   }
 
   /**
-   * Lets the group take its snapshot next. Otherwise one slow replica, or a row of fast ones, would let its log grow
-   * without a bound.
+   * Lets Raft take the next snapshot. Otherwise one slow replica, or a succession of fast replicas, could make the Raft
+   * log grow without bound.
    */
   giveWay(): void {
     this.givesWayUntilMs = this.deps.host.clock.uptimeMs() + GIVE_WAY_MS;
     this.running?.giveWay();
   }
 
-  /** Begins the next full sync if one is due. It is called ten times a second, and when a replica has come or gone. */
+  /** Starts the next full sync if one is due. Called ten times a second, and when a replica connects or disconnects. */
   tick(): void {
     const { host, stream, snapshots, access } = this.deps;
     this.waiting = this.waiting.filter((one) => stream.replicas.isConnected(one) && this.running?.join(one) !== true);
@@ -67,7 +73,10 @@ export class FullSyncs {
     return isWanted && group.every(({ options }) => options.takesMarkedEnd);
   }
 
-  /** Returns true while a diskless transfer should wait for more replicas. None can join once it has begun. */
+  /**
+   * Returns true while a diskless transfer should wait for more replicas, because no replica can join after it has
+   * started.
+   */
   private waitsForMore(sinceMs: number): boolean {
     const { host, settings } = this.deps;
     const enough = settings.number('repl-diskless-sync-max-replicas');

@@ -1,4 +1,4 @@
-/** min-replicas-to-write: are there too few replicas that have answered lately? */
+/** The check for min-replicas-to-write: whether too few replicas have acknowledged recently. */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
 
@@ -9,7 +9,7 @@ import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
 export function hasFewReplicas(settings: SettingsStore, replicas: ReplicaTable, nowMs: number): boolean {
   const wanted = settings.number('min-replicas-to-write');
   const maxLagSeconds = settings.number('min-replicas-max-lag');
-  // A replica gets its writes from the master, so the limit does not apply to it.
+  // The limit does not apply on a replica, whose writes come from its master.
   if (wanted === 0 || maxLagSeconds === 0 || settings.text('replicaof') !== '') return false;
   return replicas.countGood(maxLagSeconds, nowMs) < wanted;
 }

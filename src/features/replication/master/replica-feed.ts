@@ -1,13 +1,14 @@
 /**
  * Sends a snapshot and the replication stream to one replica.
  *
- *   PSYNC ──► waiting, +FULLRESYNC ──► snapshot ──► (after a marked end: sent, until its first ACK) ──► stream
+ *   PSYNC ──► waiting, +FULLRESYNC ──► snapshot ──► (after an EOF mark: sent, until the first ACK) ───► stream
  *        └──► +CONTINUE ──────────────────────────────────────────────────────────────────────────────► stream
  *
- * Nothing is queued here: a replica that takes its bytes slowly stays behind in the log, which keeps them for it
- * (stream-log.ts).
+ * There is no per-replica output buffer. A slow replica's cursor lags in the shared backlog, which retains the unsent
+ * bytes (stream-log.ts).
  *
- * Invariant: a replica gets bytes of one history only. It must connect again to learn a new id.
+ * Invariant: one connection carries bytes of a single replication history. A replica must reconnect to learn a new
+ * replication ID.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -25,7 +26,7 @@ import { DurableHead, type DurableHeadDeps } from './durable-head.ts';
 import type { SnapshotSource } from './snapshot-sources.ts';
 
 const CHUNK_BYTES = 256 * 1024;
-/** Other clients get their turn after this number of chunks. */
+/** After this many chunks, the feed yields to the event loop so that other clients are served. */
 const CHUNKS_PER_TURN = 16;
 
 export interface ReplicaFeedDeps extends DurableHeadDeps {
@@ -41,7 +42,7 @@ interface Replica {
   readonly session: Session;
   /** The index in the table of replicas. */
   readonly index: number;
-  /** The name that the log shows. */
+  /** The replica's `ip:port`, for log messages. */
   readonly name: string;
   readonly options: ReplicaOptions;
   /** False if the replica has sent SYNC. Then it expects no +FULLRESYNC, and need not acknowledge. */
@@ -50,27 +51,30 @@ interface Replica {
 }
 
 /**
- * Runs on the worker that has the connection. It closes that if the replica is silent, too far behind, or of an old
- * history.
+ * Runs on the worker that owns the connection. Closes the connection if the replica times out, lags too far, or belongs
+ * to an outdated replication history.
  */
 export class ReplicaFeed implements ReplicaFeedLink {
   private readonly deps: ReplicaFeedDeps;
   private readonly replica: Replica;
   private readonly head: DurableHead;
-  /** The buffer is filled only while the connection has no unsent bytes, so one is enough. */
+  /** A single buffer is enough, because it is refilled only when the connection has no unsent bytes. */
   private readonly buf = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   private phase: 'waiting' | 'snapshot' | 'sent' | 'stream' = 'waiting';
-  /** Lines that leave before everything else. */
+  /** Pending protocol lines, such as +FULLRESYNC. They are sent before any snapshot or stream data. */
   private lines = '';
   private snapshot: SnapshotSource | null = null;
   /** The replica's StreamLog.historyName, or '' while it has no position in the stream. */
   private historyName = '';
-  /** True once the cut of its snapshot is known. Until then it can get an error in place of the snapshot. */
+  /**
+   * True once the snapshot point has been announced. Until then, the replica can be sent an error reply instead of a
+   * snapshot.
+   */
   private hasCut = false;
   private isScheduled = false;
   /**
-   * Two times in monotonic ms: when the replica last took a part of its snapshot, and since when it is beyond the soft
-   * limit (0 if it is not).
+   * In monotonic ms: `progressMs` is when the replica last accepted a chunk of its snapshot, and `behindSinceMs` is
+   * when it exceeded the soft output limit (0 if it is within the limit).
    */
   private progressMs = 0;
   private behindSinceMs = 0;
@@ -82,13 +86,14 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   /**
-   * Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants
-   * to continue.
+   * Starts a partial resynchronization. Returns false if the backlog does not contain the requested replication ID and
+   * offset.
    */
   resume(request: SyncRequest): boolean {
     const { log, control } = this.deps;
     const { index, options, name } = this.replica;
-    // These are read first: if they change meanwhile, the replica is disconnected.
+    // Read the history and position before resuming: if the history changes in between, the mismatch disconnects the
+    // replica.
     const { historyName } = log;
     const head = log.position();
     if (head === null || !log.resume(index, request.id, request.position)) return false;
@@ -99,7 +104,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.phase = 'stream';
     control.log(`Partial resynchronization request from ${name} accepted, from offset ${request.position + 1}`);
     control.send({ kind: 'replicas-changed' });
-    // Nothing is sent yet: the replies to its earlier commands leave first.
+    // Start sending later, so that the replies to the replica's earlier commands are written first.
     this.continueSoon();
     return true;
   }
@@ -113,9 +118,10 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   /**
-   * Returns the end of the answer to PSYNC. A Skein replica keeps the dialect when it is promoted. If it may get
-   * records that a Redis wrote, it must know that version, too. The backlog has them also after a promotion, and
-   * Skein's own records do the same under every version.
+   * Returns Skein's suffix of the PSYNC reply: the stream's dialect, and optionally `origin=<Redis version>`. A Skein
+   * replica keeps the dialect when it is promoted. If the replica may receive records that a Redis server wrote
+   * (`mayPassOn`), it also needs that server's version. The backlog still contains such records after a promotion, and
+   * Skein's own records behave the same under every version.
    */
   private writerWords(dialect: PeerDialectName, mayPassOn: boolean): string {
     const { takesDialect, takesOrigin } = this.replica.options;
@@ -130,7 +136,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.lines += snapshot.header;
     this.phase = 'snapshot';
     this.progressMs = host.clock.monotonicMs();
-    // As in Redis, a replica counts as waiting during a diskless transfer.
+    // As in Redis, a replica's state stays `wait_bgsave` during a diskless transfer.
     if (!snapshot.endsWithMark) log.replicas.setState(this.replica.index, REPLICA_STATE.loading);
     this.continue();
   }
@@ -175,7 +181,8 @@ export class ReplicaFeed implements ReplicaFeedLink {
     if (bytes <= 0) return false;
     this.deps.counters[COUNTER.replicaOutputBytes] += bytes;
     peer.stream(this.buf, 0, bytes);
-    // A thread that appends meanwhile wakes this one. Without this stop, the loop would chase small writes.
+    // Stop after a partial chunk of the stream; a thread that appends more wakes this thread. Otherwise the loop would
+    // keep sending tiny writes.
     return !isStream || bytes === CHUNK_BYTES;
   }
 
@@ -236,8 +243,8 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   /**
-   * Enforces client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is
-   * kept anyway.
+   * Enforces client-output-buffer-limit for replicas. As in Redis, the effective hard limit is at least the backlog
+   * size, because that much is retained anyway.
    */
   private checkLag(): void {
     const { log, limits, host, counters } = this.deps;
@@ -252,9 +259,13 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.drop(`it is ${bytes} bytes behind (client-output-buffer-limit replica)`);
   }
 
-  /** Keeps a waiting replica alive, and disconnects a silent one. It is called every second. */
+  /**
+   * Sends a keepalive to a replica that is waiting for its snapshot, and disconnects a replica that has timed out.
+   * Called every second.
+   */
   sweep(nowMs: number): void {
-    // The newline tells a waiting replica that its master is alive. Later the replica would count the byte.
+    // A newline shows a waiting replica that its master is alive. In later phases, the replica would count the byte as
+    // data.
     if (this.phase === 'waiting') this.lines ||= '\n';
     else if (this.isSilent(nowMs)) {
       const { session, name } = this.replica;
@@ -269,11 +280,14 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { session, usesPsync } = this.replica;
     const timeoutMs = this.deps.settings.number('repl-timeout') * 1000;
     if (this.phase === 'snapshot') return session.peer!.unsentBytes > 0 && nowMs - this.progressMs > timeoutMs;
-    // A replica that loads its snapshot sends empty lines.
+    // Any input counts as activity, because a replica sends empty lines while it loads its snapshot.
     return (usesPsync || this.phase === 'sent') && nowMs - Math.max(session.nowMs, this.progressMs) > timeoutMs;
   }
 
-  /** Disconnects a replica whose snapshot has failed, and tells it why if it still waits for an answer. */
+  /**
+   * Disconnects a replica whose snapshot has failed. If the replica is still waiting for the reply to its request, it
+   * first gets an error reply.
+   */
   fail(errorText: string): void {
     const { peer } = this.replica.session;
     const reason = `its snapshot is not complete: ${errorText}`;

@@ -13,7 +13,7 @@ import { ReplicaFeed, type ReplicaFeedDeps } from './replica-feed.ts';
 import { FileSource, PipeSource } from './snapshot-sources.ts';
 import { adaptDialect, dialectWarning, mayFollow } from './stream-dialect.ts';
 
-/** The id of a replica that has no data yet. */
+/** The replication ID that a replica sends in PSYNC when it has no data to continue from. */
 const NO_HISTORY = '?';
 const TOO_MANY = 'ERR there are too many replicas';
 const NO_LEADER = "NOMASTERLINK Can't SYNC: this member reaches no leader of its group. Try again";
@@ -24,7 +24,10 @@ export interface ReplicaFeedsDeps extends ReplicaFeedDeps {
   readonly worker: number;
 }
 
-/** Keeps a ReplicaFeed for each replica of one worker, and passes the steps of full synchronizations on to them. */
+/**
+ * Maintains a ReplicaFeed for each replica connected to this worker, and routes the steps of full synchronizations to
+ * the feeds.
+ */
 export class ReplicaFeeds {
   private readonly deps: ReplicaFeedsDeps;
   /** The feeds, by the id of the connection. */
@@ -63,7 +66,7 @@ export class ReplicaFeeds {
     return null;
   }
 
-  /** Works like `begin` on a server without a stream: the client becomes a replica of the node that has one. */
+  /** The variant of `begin` for a Raft member that is not the leader: tunnels the replica to the leader. */
   forward(session: Session, options: ReplicaOptions, request: SyncRequest | null): string | null {
     const tunnel = session.server.placement?.openTunnel(session, requestCommands(options, request)) ?? null;
     if (tunnel === null) return NO_LEADER;
@@ -73,8 +76,8 @@ export class ReplicaFeeds {
   }
 
   /**
-   * Enters a replica into the table, if the stream has or can take a dialect that it reads. Returns its index, or an
-   * error.
+   * Adds a replica to the replica table, provided that the stream uses, or can switch to, a dialect that the replica
+   * can read. Returns the table index, or an error reply.
    */
   private admit(session: Session, ip: string, options: ReplicaOptions, request: SyncRequest | null): number | string {
     const { log, control } = this.deps;
@@ -82,13 +85,14 @@ export class ReplicaFeeds {
     if (isForeign) {
       const continues = (): boolean => request !== null && log.canResume(request.id, request.position, true);
       adaptDialect(this.deps, options, continues());
-      // A snapshot counts what it lacks. The records from before it concern only other replicas.
+      // Reset the count of records that foreign replicas cannot apply. This replica's snapshot counts its own
+      // omissions, and earlier records concerned only other replicas.
       if (!continues() && !log.replicas.hasForeign) log.takeWrapped();
     }
     const index = log.addReplica(session.id, ip, options.port, session.nowMs, isForeign);
     if (index < 0) return TOO_MANY;
     if (!isForeign) return index;
-    // Now that it is in the table, no other replica can change the dialect.
+    // Check the dialect after registering: once this replica is in the table, no other replica can change the dialect.
     if (!mayFollow(log, options)) {
       log.removeReplica(index);
       const reason = `the stream has the dialect ${log.dialect.name}, which ${options.dialect} cannot read. Set repl-dialect redis-7 on the master`;
@@ -111,7 +115,9 @@ export class ReplicaFeeds {
     control.send({ kind: 'replicas-changed' });
   }
 
-  /** Passes a step of a full synchronization to the replica's feed. The replica may have gone meanwhile. */
+  /**
+   * Passes a step of a full synchronization to the replica's feed. The replica may have disconnected in the meantime.
+   */
   takeStep(client: number, step: SyncStep): void {
     const feed = this.feeds.get(client);
     if (step.kind === 'cut') return feed?.announceSnapshot(step);
@@ -124,7 +130,10 @@ export class ReplicaFeeds {
     else feed.sendSnapshot(source);
   }
 
-  /** Lets all feeds go on: there may be more in the stream or in a pipe, or the stream may have another id. */
+  /**
+   * Resumes all feeds: the replication stream or a snapshot pipe may contain more data, or the replication ID may have
+   * changed.
+   */
   continue(): void {
     if (this.feeds.size > 0) for (const feed of this.feeds.values()) feed.continue();
   }

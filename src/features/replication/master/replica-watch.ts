@@ -1,4 +1,4 @@
-/** What the acceptor does about the replicas of the server as a whole. */
+/** The acceptor's periodic checks that concern all replicas of the server. */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
@@ -27,7 +27,7 @@ export class ReplicaWatch {
   async tick(nowMs: number): Promise<void> {
     await this.countGoodReplicas(nowMs);
     const { stream } = this;
-    // A replica keeps its history for the master that it may become.
+    // A replica always keeps its backlog, because it may be promoted to master.
     const isNeeded = !stream.isOpen || stream.follows || stream.marks.feedBytes > 0 || stream.replicas.all().length > 0;
     if (isNeeded || this.lastReplicaMs === 0) this.lastReplicaMs = nowMs;
     const keptMs = this.settings.number('repl-backlog-ttl') * 1000;
@@ -42,7 +42,10 @@ export class ReplicaWatch {
     await underAllLatchesSoon(access, () => access.setState(STATE.fewReplicas, areFew()));
   }
 
-  /** Stops recording changes, because no replica has come back in time. A later one must begin with a snapshot. */
+  /**
+   * Closes the backlog and stops recording changes, because no replica reconnected within repl-backlog-ttl. The next
+   * replica needs a full synchronization.
+   */
   private async closeStream(): Promise<void> {
     const { access, stream } = this;
     await underAllLatchesSoon(access, () => {

@@ -1,6 +1,6 @@
 /**
- * Before a master ends, it pauses writes and waits up to shutdown-timeout until MIGRATE has ended and replicas have all
- * changes. On the acceptor.
+ * Before a master shuts down, it pauses writes and waits up to shutdown-timeout for running MIGRATE commands to finish
+ * and for replicas to catch up. Runs on the acceptor.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -21,7 +21,7 @@ export interface ShutdownWaitDeps {
   readonly clientPause: ClientPause;
 }
 
-/** The step of a shutdown that lets replicas catch up. It logs those that still lag at its end. */
+/** The shutdown step that lets replicas catch up. Replicas that still lag when the wait ends are logged. */
 export class ShutdownWait {
   private readonly deps: ShutdownWaitDeps;
   private state: 'idle' | 'waiting' | 'hurried' | 'aborted' = 'idle';
@@ -69,14 +69,17 @@ export class ShutdownWait {
     return this.online().filter(({ acked }) => acked < offset);
   }
 
-  /** Ends the wait early. Returns false if there is none. */
+  /**
+   * Ends the wait early, either to shut down immediately (`hurried`) or to cancel the shutdown (`aborted`). Returns
+   * false if no wait is in progress.
+   */
   interrupt(how: 'hurried' | 'aborted'): boolean {
     if (this.state !== 'waiting') return false;
     this.state = how;
     return true;
   }
 
-  /** Ends the pause of writes, because the server goes on. */
+  /** Resumes writes, because the shutdown was cancelled. */
   release(): void {
     this.deps.stream.shutdownMs = 0;
     this.deps.clientPause.release(this);

@@ -1,5 +1,6 @@
 /**
- * A snapshot as a replica gets it: `$<length>` and a file, or `$EOF:<mark>`, the bytes of a pipe, and the mark again.
+ * The two transfer formats of a snapshot: `$<length>` followed by a file, or (diskless) `$EOF:<mark>` followed by the
+ * bytes of a pipe and the mark again.
  */
 import { BroadcastPipe, PIPE, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { closeQuietly, type Files } from '../../../env/files.ts';
@@ -9,10 +10,13 @@ const MARK_BYTES = 20;
 
 export interface SnapshotSource {
   readonly header: string;
-  /** The replica finds the end only if nothing follows the mark. So the stream waits for its first acknowledgement. */
+  /**
+   * True for the EOF-mark format. The replica detects the mark only if no data follows it, so the replication stream
+   * must wait for the replica's first ACK.
+   */
   readonly endsWithMark: boolean;
   readonly isComplete: boolean;
-  /** Why the rest will not come, or ''. */
+  /** The reason why the snapshot cannot be completed, or ''. */
   readonly errorText: string;
   /** Copies the next bytes into `to`. Returns their number, which is 0 if there are none now. */
   read(to: Buffer): number;
@@ -20,7 +24,8 @@ export interface SnapshotSource {
 }
 
 /**
- * Reads a file of `bytes` from its start, and owns `fd` until `close`. A failed read sets `errorText`, and returns 0.
+ * Reads a snapshot file of size `bytes` from its beginning, and owns `fd` until `close`. On a read error, `read` sets
+ * `errorText` and returns 0.
  */
 export class FileSource implements SnapshotSource {
   readonly header: string;
@@ -59,7 +64,10 @@ export class FileSource implements SnapshotSource {
   }
 }
 
-/** Reads as number `reader` of the pipe, and adds the mark at its end. An early `close` removes it from the pipe. */
+/**
+ * Reads the pipe as reader number `reader`, and appends the EOF mark. Calling `close` before the end removes this
+ * reader from the pipe.
+ */
 export class PipeSource implements SnapshotSource {
   private readonly mark = randomHex(MARK_BYTES);
   readonly header = `$EOF:${this.mark}\r\n`;

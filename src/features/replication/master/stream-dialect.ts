@@ -1,14 +1,14 @@
 /**
- * Chooses the dialect of the replication stream. Offsets count the bytes of one stream, so all replicas get the same
- * (rule "one dialect per history").
+ * Chooses the dialect of the replication stream. Offsets count the bytes of a single stream, so all replicas receive
+ * the same dialect (rule "one dialect per history").
  *
- * A Skein replica reads every dialect and loses nothing in any. So only *foreign* replicas matter: Redis, Valkey, and
- * tools.
+ * A Skein replica reads every dialect without data loss. So only *foreign* replicas affect the choice: Redis, Valkey,
+ * and tools.
  *
- * Invariant 1: a foreign replica gets its snapshot in the dialect of the stream. A richer one would give it expiry
- *              times of which it never hears again, and after a promotion it would delete fields that were made
- *              persistent.
- * Invariant 2: a foreign replica never continues over a change of the dialect (`StreamLog.resume`).
+ * Invariant 1: a foreign replica receives its snapshot in the dialect of the stream. A richer dialect would give it
+ * field expiry times that the stream never updates, and after a promotion it would delete fields that had been made
+ * persistent.
+ * Invariant 2: a foreign replica never resynchronizes partially across a change of dialect (`StreamLog.resume`).
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { enumWord } from '../../../config/settings-table.ts';
@@ -26,7 +26,8 @@ export function configuredDialect(settings: SettingsStore): PeerDialectName | nu
 }
 
 /**
- * Gives the stream of a master the dialect that the setting names, if it names one. The caller must hold all latches.
+ * Switches a master's replication stream to the dialect in repl-dialect, unless that setting is `auto`. The caller must
+ * hold all latches.
  */
 export function applyDialectSetting(settings: SettingsStore, stream: StreamLog): void {
   const wanted = configuredDialect(settings);
@@ -34,12 +35,12 @@ export function applyDialectSetting(settings: SettingsStore, stream: StreamLog):
 }
 
 /**
- * Prepares the stream for a foreign replica, which `continues` if the backlog has its position. The caller must hold no
- * latch.
+ * Changes the stream's dialect for a connecting foreign replica, if necessary. `continues` is true if the backlog
+ * contains the replica's position. The caller must hold no latch.
  *
- * If the replica needs a snapshot and no other foreign one is connected, the stream takes the dialect of the setting,
- * or else the replica's. A promoted replica has the dialect of its old master. The setting replaces that as soon as a
- * replica may be unable to read it.
+ * If the replica needs a snapshot and no other foreign replica is connected, the stream switches to the configured
+ * dialect or, with `auto`, to the replica's dialect. A promoted replica inherits the dialect of its former master. A
+ * configured dialect overrides the inherited one as soon as a replica may be unable to read it.
  */
 export function adaptDialect(
   { settings, access, log }: { settings: SettingsStore; access: ShardAccess; log: StreamLog },
@@ -55,14 +56,15 @@ export function adaptDialect(
   underAllLatches(access, () => log.changeDialect(wanted, newHistoryId(), isForced));
 }
 
-/** Returns true unless a foreign replica has said that it speaks a dialect in which it cannot follow the stream. */
+/**
+ * Returns false if a foreign replica has announced a dialect that cannot read the stream's dialect, and true otherwise.
+ */
 export function mayFollow(stream: StreamLog, { dialect }: ReplicaOptions): boolean {
   return dialect === null || canRead(dialect, stream.dialect.name);
 }
 
 /**
- * Returns what an operator should know about a foreign replica that follows the stream, or null if its dialect is that
- * of the stream.
+ * Returns a log warning about a foreign replica whose dialect differs from the stream's, or null if the dialects match.
  */
 export function dialectWarning(stream: StreamLog, { dialect }: ReplicaOptions): string | null {
   const { name } = stream.dialect;

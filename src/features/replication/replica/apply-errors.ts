@@ -1,8 +1,9 @@
 /**
- * Begins and ends the state of a replica that cannot apply its master's data (rule "a replica that differs says so").
+ * Enters and leaves the apply error state, in which a replica has stopped because it cannot apply its master's data
+ * (rule "a replica that differs says so").
  *
- * A file beside `dbfilename` carries the state over a restart. Without it, a replica that restarts while its master is
- * dead would offer itself for the failover, although it lacks every write behind the error.
+ * A file next to `dbfilename` preserves the state across a restart. Without that file, a replica that restarts while
+ * its master is down would be eligible for failover, although it lacks every write after the error.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -20,14 +21,14 @@ const fileName = (settings: SettingsStore): string => `${settings.path('dbfilena
 const filePath = (settings: SettingsStore): string => `${settings.path('dir')}/${fileName(settings)}`;
 
 /**
- * Takes up the state of the last run. The acceptor calls it at the start, before clients or the cluster can ask for the
- * role.
+ * Restores the apply error of the previous run from its file. The acceptor calls it at startup, before clients or the
+ * cluster can query the role.
  */
 export function restoreApplyError(settings: SettingsStore, stream: StreamLog, log: Log): void {
   const path = filePath(settings);
   if (!systemFiles.exists(path)) return;
   const match = /^(\d{1,15}) (.+)\n$/.exec(readWhole(systemFiles, path).toString('latin1'));
-  // A damaged file does not tell which offset ends the state, so only a full sync does.
+  // The offset of the error cannot be read from a corrupt file, so only a full sync clears the state.
   if (match === null) stream.applyError.set(`${path} is damaged`, Number.MAX_SAFE_INTEGER);
   else stream.applyError.set(match[2], Number(match[1]));
   log.line('warning', `Before the restart this server could not follow its master: ${stream.applyError.text}`);
@@ -41,17 +42,21 @@ export class ApplyErrors {
     this.worker = worker;
   }
 
-  /** True if the operator accepts data that differs from the master's. */
+  /** True if the operator accepts divergence from the master (replica-ignore-apply-errors). */
   get areIgnored(): boolean {
     return this.worker.settings.flag('replica-ignore-apply-errors');
   }
 
-  /** Begins the state at the present offset, unless errors are ignored. `reason` is one line for INFO and the log. */
+  /**
+   * Sets the apply error at the current offset, unless errors are ignored. `reason` is a single line for INFO and the
+   * log.
+   */
   report(reason: string, advice = ADVICE): void {
     if (this.areIgnored) return;
     const { replication, settings, access, control } = this.worker;
     const { applyError } = replication;
-    // A failed full sync may have dropped the data, and its offset with it.
+    // Keep the offset of an earlier error if it is higher: a failed full sync may have flushed the data and reset the
+    // replication offset.
     applyError.set(reason, Math.max(replication.headNow(), applyError.exists ? applyError.offset : 0));
     refuseStaleReads(settings, access, replication);
     replication.link.news.recordApplyError(applyError.text);
@@ -60,20 +65,22 @@ export class ApplyErrors {
     this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
   }
 
-  /** Ends the state if the replica has now applied the stream beyond the offset of the error. */
+  /** Clears the apply error if the replica has now applied the stream beyond the offset of the error. */
   recordApplied(offset: number): void {
     const { applyError } = this.worker.replication;
     if (applyError.exists && offset > applyError.offset) this.end('the stream could be applied this time');
   }
 
-  /** Ends the state if the operator has decided so, by the setting or by making this server a master. */
+  /**
+   * Clears the apply error if the operator has enabled replica-ignore-apply-errors or promoted this server to master.
+   */
   followSettings(): void {
     if (!this.worker.replication.follows)
       this.end('this server is a master now, without the writes that it has missed');
     else if (this.areIgnored) this.end('replica-ignore-apply-errors is set');
   }
 
-  /** Ends the state, if there is one. `reason` is for the log. */
+  /** Clears the apply error, if one is set. `reason` is logged. */
   end(reason: string): void {
     const { replication, settings, access, control } = this.worker;
     if (!replication.applyError.exists) return;
@@ -84,7 +91,10 @@ export class ApplyErrors {
     control.logAt('warning', `The replication error is cleared: ${reason}`);
   }
 
-  /** Runs a change of the file. A replica needs no writable disk, so a failure only gets a warning. */
+  /**
+   * Runs `change`, which writes or removes the apply error file. A failure is only logged, because a replica does not
+   * require a writable disk.
+   */
   private changeFile(change: () => void): void {
     const { control, settings } = this.worker;
     let errorText = control.claim('snapshot', settings.path('dir'), settings.path('dbfilename'));

@@ -1,6 +1,6 @@
 /**
- * Makes the hidden databases the visible ones. A worker does it, because clients that watch, cache or wait for keys
- * must be notified.
+ * Swaps the hidden databases with the visible databases. This runs on a worker, because clients that watch, cache or
+ * block on keys must be notified.
  */
 
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -11,8 +11,8 @@ import type { DataSwap } from '../sync-messages.ts';
 import { adoptHistory } from './role-switch.ts';
 
 /**
- * Swaps in the loaded data with its history, libraries and journals, under all latches. Then it sends `data-swapped` to
- * the acceptor.
+ * Activates the loaded data with its replication position, function libraries and journals, under all latches. Then
+ * sends `data-swapped` to the acceptor.
  */
 export async function swapData(worker: WorkerThread, { position, libraries, journals }: DataSwap): Promise<void> {
   const { access, replication, scripting, start, executor } = worker;
@@ -20,7 +20,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
   await underAllLatchesSoon(access, () => {
     for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
     adoptHistory(access, replication, position);
-    // FAILOVER ABORT can promote the server at any moment.
+    // FAILOVER ABORT may have promoted this server during the load. It then needs a replication ID of its own.
     if (!replication.follows) replication.promote(newHistoryId());
     scripting.store.flushGlobals();
     for (const code of libraries) scripting.storeGlobal(Buffer.from(code, 'latin1'));
@@ -40,7 +40,8 @@ function swapDatabases({ executor, args, reply }: WorkerThread): void {
   for (const ks of ctx.spaces) {
     for (let db = 0; db < ks.databases; db++) {
       ctx.flush(ks, db);
-      // Only new keys count, or a save point would replace the last snapshot with nothing after a failed load.
+      // Count only the new keys as changes. Otherwise, after a failed load, a save point would overwrite the last
+      // snapshot with an empty one.
       ctx.dirty += ks.count(ks.databases + db);
       ctx.signalSwap(ks, db, ks.databases + db);
       ks.swap(db, ks.databases + db);

@@ -1,5 +1,5 @@
 /**
- * The acceptor has the workers load the master's snapshot into the hidden databases
+ * On the acceptor: coordinates the workers that load the master's snapshot into the hidden databases
  * (src/features/replication/replica/sync-load.ts).
  */
 import { statSync } from 'node:fs';
@@ -13,12 +13,16 @@ import { UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
 import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
 import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
 
-/** Loads the snapshot on the workers. Resolves with the outcome when no worker loads any more, also after a failure. */
+/**
+ * Loads the snapshot on the workers. Resolves with the outcome only after all workers have stopped loading, even if one
+ * of them failed.
+ */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
-  // The size of a snapshot that is still arriving is unknown. It is often about that of the data which it replaces.
+  // The size of a streamed snapshot is unknown, so estimate it as the size of the data that it replaces.
   await acceptor.pool.prepareLoad(() => (typeof source === 'string' ? fileBytes(source) : acceptor.access.liveBytes()));
   const of = loadingWorkers(acceptor.access);
-  // The pipe has a reader for each worker that could run.
+  // The pipe was created with a reader for every possible worker. Remove the readers that do not take part in this
+  // load.
   if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
   const outcomes = await Promise.all(Array.from({ length: of }, (_, part) => loadBy(acceptor, source, { part, of })));
   const failures = outcomes.filter((outcome) => 'errorText' in outcome);
@@ -47,8 +51,8 @@ function fileBytes(path: string): number {
 }
 
 /**
- * Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several,
- * this one only one.
+ * Returns a database that the snapshot uses but that clients cannot select here, or -1. A Valkey cluster can have
+ * several databases, whereas Skein's cluster mode supports only database 0.
  */
 function missingDatabase({ access, memory }: Acceptor, streamDb: number): number {
   const { databases, hasSlotIndex } = memory.shared;
@@ -70,7 +74,8 @@ async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare):
   supervisor.send(worker, { kind: 'load-sync', source, share, sumShare, freesFirst });
   const { outcome } = await done;
   if ('errorText' in outcome && typeof source !== 'string') {
-    // The other workers would wait for bytes for which the pipe has no free space.
+    // Abort the pipe for all readers. Otherwise the failed reader would keep it full, and the other workers would wait
+    // forever.
     new BroadcastPipe(source).removeAll();
     access.wakeWorkers();
   }

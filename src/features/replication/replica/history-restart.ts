@@ -1,6 +1,6 @@
 /**
- * Carries the replication history over a restart, so that a master and its replicas go on without a full
- * synchronization.
+ * Preserves the replication ID and offset across a restart, so that a master and its replicas can resynchronize
+ * partially.
  */
 
 import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
@@ -19,7 +19,7 @@ import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
 import { applyDialectSetting, configuredDialect } from '../master/stream-dialect.ts';
 import { adoptHistory, switchRole } from './role-switch.ts';
 
-/** Saves the position in the stream at the end of a clean shutdown, if the journals have all data. */
+/** Saves the replication position at the end of a clean shutdown, provided that the journals contain all data. */
 export function saveHistory({ settings, access, memory, stream, log, dataKeeper }: Acceptor): void {
   if (dataKeeper !== undefined) return;
   const position = stream.position();
@@ -37,19 +37,20 @@ export function saveHistory({ settings, access, memory, stream, log, dataKeeper 
 }
 
 /**
- * Takes up the role, and the stream position that the files name. It runs at the start, under all latches, when the
- * data is loaded.
+ * Restores the role, and the replication position stored in the loaded files. Runs at startup, under all latches, after
+ * the data is loaded.
  */
 export function resumeHistory({ host, settings, access, memory, stream, dataDirectory, dataKeeper }: Acceptor): void {
-  // The files that a group was founded with say nothing about its present data.
+  // With Raft, ignore the stored position: the files from which the group was bootstrapped do not describe its current
+  // data.
   const position = dataKeeper === undefined ? dataDirectory.streamPosition : null;
   switchRole(settings, access, stream);
   if (position === null) return applyDialectSetting(settings, stream);
   adoptHistory(access, stream, position);
   if (stream.follows) return;
-  // Replicas may have changes that came after the files were written.
+  // A master takes a new replication ID, because its replicas may have changes that are newer than the loaded files.
   stream.promote(newHistoryId(), configuredDialect(settings) ?? position.dialect);
-  // With a journal, maintenance removes the expired keys and records that.
+  // If the data came from a journal, maintenance removes the expired keys later and records their deletion.
   if (dataDirectory.hasDataSet) return;
   const saves = new Float64Array(memory.saves);
   for (const ks of access.spaces) {
@@ -59,7 +60,10 @@ export function resumeHistory({ host, settings, access, memory, stream, dataDire
   }
 }
 
-/** Removes the expired keys, and returns their number. Replicas still have them, so each gets a DEL in the stream. */
+/**
+ * Removes the expired keys, and returns their number. Appends a DEL for each key to the replication stream, because
+ * replicas still store these keys.
+ */
 function removeExpired(ks: Keyspace, stream: StreamLog, nowMs: number): number {
   const record = new ReplyWriter();
   let count = 0;

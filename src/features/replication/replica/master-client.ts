@@ -1,5 +1,6 @@
 /**
- * The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them.
+ * The master's client session on a replica, while the link is up: applies the master's commands in time slices, and
+ * acknowledges them.
  */
 
 import { areSynced } from '../../../engine/api/records/journal-positions.ts';
@@ -17,10 +18,12 @@ import { MasterCommands, STOP } from './master-commands.ts';
 import type { MasterError } from './master-errors.ts';
 import { LinkError, type MasterSocket } from './master-socket.ts';
 
-/** Commands run for this long before other clients get their turn. */
+/** The time slice: the master's commands run for this long before other clients are served. */
 const TURN_MS = 4;
 
-/** Has a record among the clients until `close`. The constructor throws LinkError if there are too many clients. */
+/**
+ * Occupies an entry in the client table until `close`. The constructor throws LinkError if there are too many clients.
+ */
 export class MasterClient {
   private readonly worker: WorkerThread;
   private readonly socket: MasterSocket;
@@ -32,7 +35,10 @@ export class MasterClient {
   /** The stream offset of the first byte of the input. */
   private offset: number;
   private spentMs = 0;
-  /** The offset of the last GETACK, and the last FACK. */
+  /**
+   * `asked` is the offset at the last REPLCONF GETACK, and `reportedSynced` is the last FACK offset sent. Both are
+   * initially -1.
+   */
   private asked = -1;
   private toldSynced = -1;
 
@@ -72,13 +78,13 @@ export class MasterClient {
     return this.worker.clientRecords.killWanted(this.session.record);
   }
 
-  /** True after a write has failed. Only a new connection can bring that write again. */
+  /** True after a write of the master has failed. Only a new connection can deliver that write again. */
   get hasStopped(): boolean {
     return this.commands.stop === STOP.failed;
   }
 
   /**
-   * Runs the commands that have come, for about `turnMs` at most. Returns true if it needs more input. Throws
+   * Applies the received commands for at most about `turnMs`. Returns true if more input is needed to continue. Throws
    * LinkError.
    */
   apply(turnMs = TURN_MS): boolean {
@@ -103,7 +109,10 @@ export class MasterClient {
     socket.use(socket.bytes);
   }
 
-  /** After a failed fsync nothing may change until all data is in new files (rule "a failed fsync is final"). */
+  /**
+   * Returns true if applying must wait because of a disk error. After a failed fsync, this cannot be overridden:
+   * nothing may change until all data is in new files (rule "a failed fsync is final").
+   */
   private waitsForDisk(): boolean {
     const { durability, settings } = this.worker;
     return durability.diskBroken() && (durability.syncFailed() || !settings.flag('replica-ignore-disk-write-errors'));
@@ -126,7 +135,7 @@ export class MasterClient {
       this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
       throw new LinkError(commands.reader.error);
     }
-    // One iteration of the event loop brings many reads, so their times add up.
+    // Accumulate the time across calls, because one event loop iteration can deliver many reads.
     this.spentMs += clock.uptimeMs() - beganMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
     return commands.stop === STOP.input;
@@ -145,12 +154,13 @@ export class MasterClient {
     clientRecords.touch(record, nowMs, lastCommand, db);
     clientRecords.countCommands(record, this.session.takeNewCommands());
     dispatcher.publish();
-    // After a promotion the head belongs to another history.
+    // Report progress only while still a replica: after a promotion, the offset belongs to a different replication
+    // history.
     if (replication.follows) replication.link.news.recordApplied(replication.headNow());
   }
 
   /**
-   * Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF
+   * Sends an ACK as soon as the fsynced offset advances, because a client of the master may be blocked in WAITAOF
    * (rule "register, then check again").
    */
   private reportSynced(): void {
@@ -162,12 +172,13 @@ export class MasterClient {
 
   acknowledge(): void {
     const { durability, replication } = this.worker;
-    // What is acknowledged must survive the end of the process.
+    // Write the journals to their files first: acknowledged data must survive a crash of the process.
     durability.drainAllBlocking();
     const offset = replication.headNow();
     this.toldSynced = this.syncedUpTo(offset);
     const synced = this.toldSynced < 0 ? [] : ['FACK', this.toldSynced];
-    // A Skein master then leaves this replica out of min-replicas-to-write. Redis and Valkey ignore the pair.
+    // With STOPPED, a Skein master excludes this replica from min-replicas-to-write. Redis and Valkey ignore these two
+    // arguments.
     const stopped = replication.applyError.exists ? ['STOPPED', 1] : [];
     const bytes = this.socket.send(['REPLCONF', 'ACK', offset, ...synced, ...stopped]);
     this.worker.clientRecords.countSent(this.session.record, bytes);
@@ -180,8 +191,8 @@ export class MasterClient {
   }
 
   /**
-   * Reports a failed command. Clients of a writable replica can cause such errors, so propagation-error-behavior never
-   * ends that replica.
+   * Logs and counts a failed command of the master. propagation-error-behavior never terminates a writable replica,
+   * because its own clients can cause such errors.
    */
   private reportFailure({ name, error: reply, isFatal }: MasterError): void {
     const { control, settings, counters } = this.worker;

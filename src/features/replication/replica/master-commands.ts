@@ -1,13 +1,13 @@
 /**
- * Runs the commands that the master of this server sends, in their order. Nothing refuses them, and no key expires for
- * them: the master has decided already. One object per connection.
+ * Applies the master's commands in order. They bypass admission checks, and no key expires for them, because the master
+ * has already made those decisions. There is one instance per connection.
  *
- * Each command goes into this server's own replication stream as it came, before its latches are released. So the
- * stream has the offsets of the master, and other replicas can follow this one.
+ * Each command is appended verbatim to this server's own replication stream before its latches are released. So the
+ * stream has the same offsets as the master's, and sub-replicas can follow this replica.
  *
- * Invariant 1: before EXEC, the commands of a transaction are neither run nor in the stream. If the connection is lost,
- *              the master sends them again.
- * Invariant 2: after STOP.failed, data and stream end before the failed command, or before its transaction.
+ * Invariant 1: before EXEC, the commands of a transaction are neither executed nor appended to the stream. If the
+ * connection is lost, the master sends them again.
+ * Invariant 2: after STOP.failed, the data and the stream end before the failed command, or before its transaction.
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -43,20 +43,23 @@ import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
 
 /**
- * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after
- * `waiting`, call again when this thread is woken. `failed` means that a write could not be applied, and no further
- * command runs.
+ * The reason why `run` returned. `input`: no complete command is left. `time`: call again soon. `waiting`: call again
+ * when this thread is woken. `malformed`: the input is not valid RESP. `failed`: a write could not be applied, and no
+ * further command runs.
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
 const LF = 10;
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
-/** Batches are larger than those of clients: one thread applies what all workers of the master have taken. */
+/**
+ * Larger than the batch size for clients, because one thread must apply the writes that all workers of the master have
+ * accepted.
+ */
 const BATCH_COMMANDS = 64;
-/** Commands with longer arguments run alone, because they keep the latches longer. */
+/** Commands with longer arguments are not batched, because they hold the latches longer. */
 const MAX_BATCHED_BYTES = 4096;
 const QUEUE_BYTES = 64 * 1024;
-/** It stands for any argument of SELECT that is no possible database. */
+/** Represents any argument of SELECT that is not a valid database number. */
 const MAX_DATABASE = 2 ** 31 - 1;
 const WITH_PRIORITY = waitingAttempt(true);
 const WITHOUT_PRIORITY = waitingAttempt(false);
@@ -88,7 +91,10 @@ export interface MasterCommandsDeps {
   askedForAck(): void;
 }
 
-/** Begins in the database that the stream has selected last. The bytes that `run` has not used must be passed again. */
+/**
+ * Starts in the database that the replication stream selected last. Input that `run` has not consumed must be passed
+ * again in the next call.
+ */
 export class MasterCommands implements OwingClient {
   readonly reader = new RequestReader();
   stop: number = STOP.input;
@@ -98,23 +104,26 @@ export class MasterCommands implements OwingClient {
   private readonly errors: MasterErrors;
   private readonly undo: MasterUndo;
   private readonly unwrapped = new Args();
-  /** Frames of the open transaction. */
+  /** The raw RESP bytes of the open transaction. */
   private readonly queued = new ReplyWriter(QUEUE_BYTES);
   private attempts = 0;
   /** The result of `suspendCall` while a command waits for another attempt, else null. */
   private suspendedMs: number | null = null;
-  /** Where the next command begins. */
+  /** The offset of the next command in the input buffer. */
   private pos = 0;
-  /** The end of the turn, as an uptime in ms. It is Infinity if the link is lost, and no further turn comes. */
+  /**
+   * The end of the time slice, as an uptime in ms. Infinity if the link was lost, so that all remaining input is
+   * applied now.
+   */
   private endMs = 0;
-  /** The value of the next command, if that has a long payload. */
+  /** The value being built incrementally for the next command, if that command has a large payload; otherwise null. */
   private build: PayloadBuild | null = null;
-  /** The command that runs alone, and where its reply begins. */
+  /** The command that is executing outside a batch, or null. `replyAt` is the offset of its reply. */
   private running: Command | null = null;
   private replyAt = 0;
   /**
-   * The database that the master has selected, if this server does not have it; else -1. Its writes must not reach
-   * another one.
+   * The database that the master has selected, if it does not exist on this server; otherwise -1. Writes to that
+   * database must not be applied to another one.
    */
   private missingDb = -1;
 
@@ -122,7 +131,7 @@ export class MasterCommands implements OwingClient {
     const { commands } = deps.executor;
     this.deps = deps;
     this.applier = new RecordApplier(deps.executor, FROM_SERVER, deps.redisVersion);
-    // The setting rename-command concerns only clients.
+    // Look commands up by their original names, because rename-command applies only to clients.
     this.pipeline = new PipelineReader(
       deps.executor,
       { lookup: (args) => commands.lookupForeign(args) },
@@ -130,11 +139,11 @@ export class MasterCommands implements OwingClient {
     );
     this.errors = new MasterErrors(deps.reply);
     this.undo = new MasterUndo(deps, this.errors);
-    // The master sends no SELECT where it continues.
+    // Restore the selected database, because the master sends no SELECT after a partial resynchronization.
     const db = Math.max(deps.log.database, 0);
     if (this.hasDatabase(db)) deps.session.db = db;
     else this.missingDb = db;
-    // The master has accepted the command already.
+    // Do not apply proto-max-bulk-len: the master has already accepted the command.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
@@ -147,8 +156,8 @@ export class MasterCommands implements OwingClient {
   }
 
   /**
-   * Runs commands from the beginning of `input`, at most until the uptime `endMs`. Returns their length in bytes, and
-   * sets `stop`.
+   * Applies commands from the start of `input`, at most until the uptime `endMs`. Returns the number of bytes consumed,
+   * and sets `stop`.
    */
   run(input: Buffer, endMs: number): number {
     const { executor, session, log, reply } = this.deps;
@@ -194,7 +203,7 @@ export class MasterCommands implements OwingClient {
     return STOP.input;
   }
 
-  /** Returns DONE, or BUSY or GATE of the first command that has not run. */
+  /** Returns DONE, or the result (BUSY or GATE) of the first command that could not run. */
   private runPipeline(input: Buffer, bits: number): ExecutionResult {
     const { reply, executor } = this.deps;
     const { commands, args, ends, count } = this.pipeline;
@@ -231,9 +240,10 @@ export class MasterCommands implements OwingClient {
     end = hold.collect(pipeline, from, end, false);
     if (!hold.begin(session, args[from], false, true, bits)) return from;
     let next = from;
-    // A blocked client must not be served before the command that serves it is in the stream.
+    // Do not batch if clients are blocked on these shards: a blocked client must not be served before the command that
+    // unblocks it is in the replication stream.
     if ((executor.ctx.listening & INTEREST.waiters) === 0) {
-      // The stream gets the master's bytes instead of records.
+      // Do not append effect records to the replication stream; the master's original bytes are appended below.
       executor.ctx.records.follow(false);
       next = hold.run(session, pipeline, from, end, Number.POSITIVE_INFINITY);
       errors.checkReply(commands[next - 1]!, hold.lastReplyAt);
@@ -244,7 +254,7 @@ export class MasterCommands implements OwingClient {
     return next;
   }
 
-  /** Runs or queues one command, whose frame is input[pos, end). */
+  /** Executes one command outside a batch, or queues it in the open transaction. Its RESP bytes are input[pos, end). */
   private runAlone(named: Command | null, sent: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { executor, transactions, session, log } = this.deps;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
@@ -263,7 +273,10 @@ export class MasterCommands implements OwingClient {
     return this.settle(command === null ? DONE : this.call(command, args, bits));
   }
 
-  /** Returns the command if it can run. Returns null for an empty or a skipped one, and after it has noted an error. */
+  /**
+   * Returns the command if it can run. Returns null for an empty or skipped command, and for an invalid command, whose
+   * error it records.
+   */
   private checked(command: Command | null, args: Args): Command | null {
     if (args.count === 0 || (command === null && this.deps.unknownTypes.skipsRecord(null, args, this.db))) return null;
     if (command === null || command.isContainer) {
@@ -277,8 +290,8 @@ export class MasterCommands implements OwingClient {
   }
 
   /**
-   * Follows SELECT, also while a transaction is queued. Returns an error if the command concerns a database that is
-   * missing here.
+   * Tracks SELECT, even while a transaction is being queued. Returns an error if the command selects or writes to a
+   * database that does not exist on this server.
    */
   private checkDatabase(command: Command, args: Args): string | null {
     if (command.fullName === 'select') {
@@ -294,8 +307,8 @@ export class MasterCommands implements OwingClient {
   }
 
   /**
-   * Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure
-   * leaves nothing behind.
+   * Runs a script, which masters before Redis 7 can replicate instead of its effects. The script is wrapped in a
+   * transaction, so that a failure is rolled back completely.
    */
   private runScript(command: Command, args: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { executor, transactions, session } = this.deps;
@@ -323,7 +336,10 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  /** Puts a finished command into the stream if it took no latch, and so is not there yet. Returns `outcome`. */
+  /**
+   * Appends a completed command to the replication stream if it is not there yet, which is the case if it took no
+   * latch. Returns `outcome`.
+   */
   private settle(outcome: ExecutionResult): ExecutionResult {
     const { log } = this.deps;
     if (outcome === DONE) log.putOwed();
@@ -374,7 +390,10 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  /** Runs a command with a long payload. Returns GATE if the turn is over, and the value is not complete yet. */
+  /**
+   * Runs a command with a large payload, building its value incrementally. Returns GATE if the time slice ends before
+   * the value is complete.
+   */
   private runWithBuild(command: Command, args: Args, bits: number): ExecutionResult {
     const { executor, session, reply } = this.deps;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
@@ -394,14 +413,17 @@ export class MasterCommands implements OwingClient {
     this.build = null;
   }
 
-  /** Cleans up after the connection is lost: the rest of an open transaction will not come. */
+  /** Cleans up after the connection is lost, and discards an open transaction. */
   close(): void {
     this.deps.session.leave();
     this.endBuild();
     this.leavePriority();
   }
 
-  /** Gives up the priority for latches, because no command waits for them now. WaitingCommands passes it on. */
+  /**
+   * Releases this thread's latch priority, because no command of the master is waiting for a latch. WaitingCommands
+   * then passes the priority on.
+   */
   leavePriority(): void {
     this.deps.executor.latching.keepsPriority = false;
   }

@@ -1,4 +1,4 @@
-/** What a replica says to its master before the data comes. */
+/** The replication handshake: the commands that a replica sends to its master before the data transfer begins. */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -12,11 +12,12 @@ import {
 import { LinkError, type Words } from './master-socket.ts';
 
 /**
- * Valkey writes its snapshot for the version that a replica names. Without one it uses the format of 7.2, and fails at
- * the first hash whose fields have an expiry. Redis answers with an error, which does not matter.
+ * The version sent with REPLCONF VERSION. Valkey writes its snapshot for the version that a replica announces. Without
+ * one it uses the 7.2 format, and fails at the first hash with field expiry times. Redis replies with an error, which
+ * is ignored.
  */
 const VALKEY_VERSION = '9.0.0';
-/** With extended-redis-compatibility, Valkey says in HELLO that it is Redis of this version. */
+/** With extended-redis-compatibility, Valkey identifies itself in HELLO as this version of Redis. */
 const VERSION_OF_DISGUISED_VALKEY = '7.2.4';
 /** The bound for the replies to HELLO and INFO. HELLO lists the modules, with about ten items for each. */
 const MAX_REPLY_ITEMS = 10_000;
@@ -35,7 +36,9 @@ export interface SyncStart {
 
 type Writer = Pick<SyncStart, 'dialect' | 'redisVersion'>;
 
-/** Yields the commands that are sent next, and takes one line of the answers each time. Throws LinkError. */
+/**
+ * A generator that yields the next commands to send, and is resumed with one reply line at a time. Throws LinkError.
+ */
 export type Handshake = Generator<Words[], SyncStart, string>;
 
 /** Runs PING, AUTH, REPLCONF, HELLO and PSYNC, and returns the answer to PSYNC. Empty lines must not be passed in. */
@@ -53,8 +56,8 @@ export function* handshake(settings: SettingsStore, log: StreamLog, notice: (tex
 }
 
 /**
- * Learns dialect and version of the master by HELLO, which no ACL rule can deny. A master without that command is too
- * old for a newer dialect.
+ * Determines the master's dialect and version with HELLO, which no ACL rule can deny. A master that does not support
+ * HELLO is too old to use a newer dialect.
  */
 function* askWriter(): Generator<Words[], Writer, string> {
   const texts: string[] = [];
@@ -62,7 +65,8 @@ function* askWriter(): Generator<Words[], Writer, string> {
     if (lines === MAX_REPLY_ITEMS) throw new LinkError('the reply to HELLO is too long');
     const line = yield lines++ === 0 ? [['HELLO']] : [];
     if (/^\*\d+$/.test(line)) left += Number(line.slice(1));
-    // Empty lines do not get here, so an empty string has only its header.
+    // Read a payload line only for a non-empty bulk string, because empty lines are filtered out before they reach the
+    // handshake.
     else if (/^\$[1-9]/.test(line)) texts.push(yield []);
   }
   const field = (name: string): string => texts[texts.indexOf(name) + 1] ?? '';
@@ -71,9 +75,12 @@ function* askWriter(): Generator<Words[], Writer, string> {
   return { dialect: dialectOfVersion(server, version), redisVersion: redisVersionOf(server, version) };
 }
 
-/** Asks INFO, in which Valkey always names itself. Returns false if the master refuses that. */
+/**
+ * Sends INFO, in which Valkey always identifies itself, and returns true for the dialect of Valkey 9. Returns false if
+ * the master rejects INFO.
+ */
 function* isValkey9(): Generator<Words[], boolean, string> {
-  // The reply to PING marks the end of the text. The first line is its length, or an error.
+  // The reply to PING marks the end of the INFO output. The first line is the bulk length, or an error.
   const lines = [yield [['INFO', 'server'], ['PING']]];
   for (let line = yield []; !/^[+-]/.test(line); line = yield []) {
     if (lines.push(line) > MAX_REPLY_ITEMS) throw new LinkError('the reply to INFO is too long');
@@ -89,14 +96,18 @@ function introduction(settings: SettingsStore): Words[] {
   commands.push(['REPLCONF', 'listening-port', settings.number('replica-announce-port') || settings.number(ownPort)]);
   const ip = settings.text('replica-announce-ip');
   if (ip !== '') commands.push(['REPLCONF', 'ip-address', ip]);
-  // A master closes the connection without a reason if a client that lacks its password sends more than ten words.
+  // Split the capabilities over two commands: a master silently closes the connection of an unauthenticated client that
+  // sends more than ten arguments.
   commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein', 'capa', 'dialect']);
   commands.push(['REPLCONF', 'capa', 'origin']);
   commands.push(['REPLCONF', 'version', VALKEY_VERSION]);
   return commands;
 }
 
-/** A Skein master names the writer of its stream in its answer. Other masters are `ofServer`. */
+/**
+ * Sends PSYNC and parses the reply. A Skein master states the stream's dialect and origin in the reply. For other
+ * masters, the values in `ofServer` are used.
+ */
 function* psync(log: StreamLog, ofServer: Writer, notice: (text: string) => void): Handshake {
   const position = log.position();
   const request = position === null ? ['?', -1] : [position.id, position.offset + 1];

@@ -1,14 +1,14 @@
 /**
- * The link of a replica to its master, on worker 0: connects, and passes the input to the part whose turn it is.
+ * A replica's link to its master, on worker 0: connects, and passes the input to the handler of the current phase.
  *
  *   connect ─► handshake ─┬─ +CONTINUE ───────────────────────────────────────► online
  *      ▲                  └─ +FULLRESYNC ─► header ─► snapshot ─► loading ──────┘  │
  *      └───────── at once if a working connection was lost, else a second later ◄──┘
  *
- * Each full sync costs the master a snapshot, so the wait doubles with each one that fails in a row.
+ * Each full sync costs the master a snapshot, so the retry delay doubles with each consecutive failed full sync.
  *
- * Invariant: there is no new connection while the acceptor loads a snapshot, because the offset to continue from is not
- * known yet.
+ * Invariant: no new connection is opened while the acceptor loads a snapshot, because the offset to continue from is
+ * not known yet.
  */
 
 import { heldByMe } from '../../../../native-free-shm/sync/latch-watch.ts';
@@ -62,14 +62,20 @@ export class MasterLink {
   private phase: Phase = { name: 'down' };
   private retry: Timer | undefined;
   private quickRetries = 0;
-  /** The number of full syncs that have begun since this master's data was last complete here. */
+  /** The number of full syncs started since this replica last synchronized successfully with this master. */
   private fullSyncs = 0;
-  /** True if the last connection has begun a full sync. */
+  /** True if the most recent connection started a full sync. */
   private hasCostSnapshot = false;
-  /** The seconds are counted, not measured: while this thread stands still, the master is not silent. */
+  /**
+   * Seconds without input from the master. They are counted per `sweep` instead of read from the clock, so that a stall
+   * of this thread does not count as a timeout of the master.
+   */
   private silentSeconds = 0;
   private isLoading = false;
-  /** True once the replica has become the master in a FAILOVER. From then on a lost connection is like any other. */
+  /**
+   * True once the FAILOVER target has accepted the master role. From then on, a lost connection no longer aborts the
+   * failover.
+   */
   private isHandedOver = false;
 
   constructor(worker: WorkerThread) {
@@ -79,7 +85,7 @@ export class MasterLink {
     worker.host.atExit(() => this.socket?.close());
   }
 
-  /** Connects or disconnects as needed, after the setting replicaof or one that belongs to it may have changed. */
+  /** Connects or disconnects as needed. Call it whenever replicaof or a related setting may have changed. */
   follow(): void {
     const { settings, replication } = this.worker;
     const master = replication.follows ? settings.text('replicaof') : '';
@@ -107,8 +113,8 @@ export class MasterLink {
   }
 
   /**
-   * Runs `work`, and ends the connection on a LinkError or a refused buffer. After REPLICAOF on any thread it does
-   * nothing, because `follow` comes soon.
+   * Runs `work`, and closes the connection on a LinkError or an allocation failure. Does nothing if REPLICAOF has reset
+   * the link state on any thread, because `follow` is about to be called.
    */
   private attempt(work: () => void): void {
     try {
@@ -150,7 +156,7 @@ export class MasterLink {
 
   private lost(reason: string): void {
     const { phase } = this;
-    // These may be the last commands of a master that has died.
+    // Apply all buffered input first: it may contain the last commands of a master that has died.
     if (phase.name === 'online') this.attempt(() => phase.client.apply(Number.POSITIVE_INFINITY));
     if (this.phase === phase) this.fail(reason, phase.name === 'online' || phase.name === 'snapshot');
   }
@@ -180,8 +186,9 @@ export class MasterLink {
   }
 
   /**
-   * Ends the connection; the next one asks for the same commands again. Each attempt has the link up for a moment, so
-   * the apply error shows the state until the replica has passed this offset.
+   * Closes the connection after an allocation failure; the next connection requests the same commands again. The link
+   * is briefly up on each attempt, so an apply error is set to report the problem until the replica has passed this
+   * offset.
    */
   private failOutOfMemory(): void {
     if (this.phase.name === 'online' && this.worker.replication.follows)
@@ -200,8 +207,8 @@ export class MasterLink {
   }
 
   /**
-   * Returns the wait after failed full syncs. One failure may be chance. An attempt that did not reach the master has
-   * cost it nothing, and is repeated as usual.
+   * Returns the backoff delay after repeated full sync failures, or 0. A single failure may be transient. An attempt
+   * that started no full sync cost the master nothing, and is retried without backoff.
    */
   private backoffMs(): number {
     if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
@@ -210,7 +217,10 @@ export class MasterLink {
 
   // ---- input
 
-  /** Uses the input. It is also called whenever the thread is woken: what the input has waited for may be over. */
+  /**
+   * Processes the buffered input. Also called whenever the thread is woken, because the condition that blocked
+   * processing may have cleared.
+   */
   continue(): void {
     if (this.socket !== null) this.attempt(this.useInput);
   }
@@ -271,7 +281,8 @@ export class MasterLink {
   }
 
   /**
-   * Goes on after the acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile.
+   * Continues after the acceptor has loaded the snapshot, or has failed to load it. The connection may have been lost
+   * in the meantime.
    */
   syncEnded(failure: SyncFailure | null): void {
     this.isLoading = false;
@@ -302,20 +313,21 @@ export class MasterLink {
 
   // ---- supervision
 
-  /** Ends the connection if CLIENT KILL has hit it, and connects again. */
+  /** Closes the connection and reconnects if CLIENT KILL has targeted the master's client. */
   closeIfKilled(): void {
     if (this.phase.name === 'online' && this.phase.client.isKilled) this.fail('CLIENT KILL', true);
   }
 
-  /** Acknowledges to the master, and notices its silence. It is called every second. */
+  /** Sends an ACK to the master, and detects a timeout of the master. Called every second. */
   sweep(): void {
     const { phase, socket } = this;
     const { settings, access, replication } = this.worker;
     this.quickRetries = 0;
-    // Other threads decide on the same facts.
+    // Recompute the stale state regularly, because other threads also set it from the same inputs.
     refuseStaleReads(settings, access, replication);
     if (socket === null) return;
-    // A master disconnects a replica that is silent for repl-timeout.
+    // Send a newline as a keepalive during the load, because a master disconnects a replica that sends nothing for
+    // repl-timeout.
     if (this.isLoading) socket.socket.write('\n');
     if (phase.name === 'online') this.attempt(() => phase.client.acknowledge());
     const waitsForMaster = phase.name !== 'loading' && !socket.socket.isPaused();

@@ -1,4 +1,4 @@
-/** One connection to the master, and the bytes that it has brought. */
+/** One connection to the master, with its input buffer. */
 
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -8,16 +8,19 @@ import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 
-/** While the input waits, the system keeps what comes beyond this. */
+/**
+ * When more than this much input is waiting to be processed, the socket is paused and further data stays in the
+ * kernel's buffer.
+ */
 const MAX_WAITING_BYTES = 2 ** 20;
 const READ_BYTES = 256 * 1024;
-/** A larger buffer, which a long command has needed, is not kept. */
+/** An input buffer that has grown beyond this size for a large command is released once it is empty. */
 const KEPT_BYTES = 4 * MAX_WAITING_BYTES;
 const MAX_LINE_BYTES = 64 * 1024;
 const LF = 10;
 const NO_BYTES = Buffer.alloc(0);
 
-/** An error that ends the connection, not the server. */
+/** An error that closes the replication link but does not terminate the server. */
 export class LinkError extends Error {}
 
 export type Words = readonly (string | number)[];
@@ -27,11 +30,14 @@ export interface SocketEvents {
   connected(): void;
   received(): void;
   lost(reason: string): void;
-  /** Input was dropped because the system refused the memory. The callback must close the socket. */
+  /** Input was dropped because a buffer could not be allocated. The callback must close the socket. */
   outOfMemory(): void;
 }
 
-/** Keeps its input until `use`. The result of `unread` is a view, which is valid until `use` or the next read. */
+/**
+ * Buffers input until `consume` is called. `unread` returns a view that is valid until the next `consume` or socket
+ * read.
+ */
 export class MasterSocket {
   readonly socket: net.Socket;
   /** Length of the incomplete command at the beginning of the input, as far as it is known. */
@@ -88,8 +94,8 @@ export class MasterSocket {
   }
 
   /**
-   * Returns the next line, or null if it has not come yet. Skips the empty lines by which the master shows that it is
-   * alive. Throws LinkError.
+   * Consumes and returns the next line, or returns null if no complete line has arrived. Skips the empty lines that the
+   * master sends as keepalives. Throws LinkError.
    */
   line(): string | null {
     for (;;) {
@@ -104,15 +110,18 @@ export class MasterSocket {
   }
 
   /**
-   * Pauses the socket while too much input waits, and resumes it otherwise. `needsMore` says that the input cannot be
-   * used before more comes.
+   * Applies backpressure: pauses the socket while too much input is buffered, and resumes it otherwise. `needsMore` is
+   * true if the buffered input cannot be processed until more arrives.
    */
   regulate(needsMore: boolean): void {
     if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }
 
-  /** Sends a command, and returns its length in bytes. Its strings have one character per byte, as settings do. */
+  /**
+   * Sends a command, and returns its length in bytes. String arguments are latin1 (one character per byte), like
+   * setting values.
+   */
   send(words: Words): number {
     const frame = frameOf(words);
     this.socket.write(frame);

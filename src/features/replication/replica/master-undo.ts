@@ -1,7 +1,6 @@
 /**
- * Makes a transaction of the master run as a whole or not at all. All its commands have succeeded on the master, so
- * after an error here the replica must not keep the commands before it: that would be a state which the master never
- * had.
+ * Makes a transaction from the master atomic on the replica. All its commands succeeded on the master, so if one fails
+ * here, the replica must roll back the preceding commands. Keeping them would expose a state that the master never had.
  */
 
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
@@ -14,13 +13,16 @@ import type { MasterErrors } from './master-errors.ts';
 
 const changesLibraries = (command: CommandInfo): boolean => command.isWrite && command.spec.group === 'scripting';
 
-/** Guards one transaction at a time, under its latches. `undo` restores the function libraries, too. */
+/** Guards one transaction at a time, under the transaction's latches. `undo` also restores the function libraries. */
 export class MasterUndo implements TransactionGuard {
   private readonly deps: MasterCommandsDeps;
   private readonly errors: MasterErrors;
   private readonly shards: BatchUndo;
   private changes = 0;
-  /** The function libraries before the transaction, which are not in the shards. Null if it does not change them. */
+  /**
+   * The function libraries before the transaction, saved separately because they are not stored in the shards. Null if
+   * the transaction does not change them.
+   */
   private libraries: Buffer[] | null = null;
 
   constructor(deps: MasterCommandsDeps, errors: MasterErrors) {

@@ -1,4 +1,4 @@
-/** The acceptor's part in a change of the role. */
+/** The acceptor's part in switching between the master and replica roles. */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -6,19 +6,19 @@ import { switchRole } from './role-switch.ts';
 
 type ReplicaRoleDeps = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
 
-/** Applies the setting replicaof under all latches, and then tells the workers. */
+/** Applies the setting replicaof under all latches, and then notifies the workers. */
 export class ReplicaRole {
   private readonly deps: ReplicaRoleDeps;
   /** The last applied value of the setting replicaof: `host port`, or ''. */
   private master = '';
-  /** Changes run one after the other. */
+  /** The most recent role change. Chaining on this promise serializes the changes. */
   private last: Promise<void> = Promise.resolve();
 
   constructor(deps: ReplicaRoleDeps) {
     this.deps = deps;
   }
 
-  /** Updates the role after the setting replicaof, or one that belongs to it, has changed. */
+  /** Updates the role after replicaof or a related setting has changed. */
   follow(): Promise<void> {
     this.last = this.last.then(() => this.followNow());
     return this.last;

@@ -1,5 +1,5 @@
 /**
- * Makes the server a replica or a master, as the settings say. The connection to the master follows later
+ * Makes the server a replica or a master, according to the settings. The connection to the master is opened later
  * (ReplicaRole).
  */
 
@@ -26,7 +26,10 @@ export function switchRole(settings: SettingsStore, access: ShardAccess, stream:
   refuseStaleReads(settings, access, stream);
 }
 
-/** Lets the stream go on from `position`, which the data has reached. The caller must hold all latches. */
+/**
+ * Makes the replication stream continue from `position`, which must correspond to the current data. The caller must
+ * hold all latches.
+ */
 export function adoptHistory(access: ShardAccess, stream: StreamLog, position: StreamPosition): void {
   stream.adopt(position);
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);

@@ -1,6 +1,6 @@
 /**
- * Finds the snapshot in the master's bytes: `$<length>` and as many bytes, or `$EOF:<mark>` and the bytes up to the
- * mark.
+ * Extracts the snapshot from the master's input: `$<length>` followed by that many bytes, or `$EOF:<mark>` followed by
+ * bytes up to the mark.
  */
 import { LinkError, type MasterSocket } from './master-socket.ts';
 import type { SnapshotTarget } from './snapshot-targets.ts';
@@ -9,7 +9,7 @@ const MARK_BYTES = 40;
 
 /** Receives one snapshot. It opens the target only for a valid header, and leaves later bytes in the socket's input. */
 export class SnapshotReceiver {
-  /** The length of the snapshot in bytes, or 0 if the master does not know it. */
+  /** The length of the snapshot in bytes, or 0 for a diskless transfer, whose length is unknown. */
   readonly total: number;
   received = 0;
   private readonly mark: Buffer | null;
@@ -24,12 +24,15 @@ export class SnapshotReceiver {
     this.target = openTarget();
   }
 
-  /** Passes on as much as the target takes. Returns true when the snapshot is complete. Throws LinkError. */
+  /**
+   * Writes as much of the buffered input as the target accepts. Returns true when the snapshot is complete. Throws
+   * LinkError.
+   */
   take(from: MasterSocket): boolean {
     const input = from.unread();
     const markBytes = this.mark === null ? 0 : MARK_BYTES;
     const end = this.mark === null ? this.total - this.received : input.indexOf(this.mark);
-    // The last bytes may be the beginning of the mark.
+    // If the EOF mark was not found, leave the last bytes in the input, because they may be the beginning of the mark.
     const bytes = this.target.write(input.subarray(0, end >= 0 ? end : Math.max(input.length - markBytes, 0)));
     const isComplete = bytes === end;
     this.received += bytes;
@@ -38,7 +41,7 @@ export class SnapshotReceiver {
     return isComplete;
   }
 
-  /** Gives up the snapshot, because the rest will not come. */
+  /** Discards the partial snapshot, because the transfer was interrupted. */
   abandon(): void {
     this.target.abandon();
   }

@@ -1,6 +1,6 @@
 /**
- * Where the bytes of the master's snapshot go, by the setting repl-diskless-load: into a file, or straight to the
- * workers.
+ * The destinations of the master's snapshot, chosen by repl-diskless-load: a file, or a pipe that the workers read
+ * directly.
  */
 
 import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
@@ -12,11 +12,14 @@ import type { SyncSource } from '../sync-messages.ts';
 import { LinkError } from './master-socket.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
-/** Masters send small pieces, and to wake all workers costs more than to load one. */
+/**
+ * The workers are woken only after this many bytes: masters send small chunks, and waking all workers costs more than
+ * loading one chunk.
+ */
 const WAKE_EVERY_BYTES = 128 * 1024;
 
 export interface SnapshotTarget {
-  /** Returns how many bytes it took. The worker is woken when the target can take more. Throws LinkError. */
+  /** Returns the number of bytes accepted. The worker is woken when the target can accept more. Throws LinkError. */
   write(bytes: Buffer): number;
   complete(): void;
   abandon(): void;
@@ -24,7 +27,10 @@ export interface SnapshotTarget {
 
 type Load = (source: SyncSource) => void;
 
-/** With a pipe the load begins at once, and with a file after its last byte. `needsFile` overrides the setting. */
+/**
+ * Opens the destination for each snapshot. With a pipe, loading starts immediately; with a file, it starts after the
+ * last byte. `needsFile` overrides repl-diskless-load.
+ */
 export class SnapshotTargets {
   /** True if the last snapshot had an entry that is too large for the pipe. */
   needsFile = false;
@@ -64,7 +70,7 @@ export class SnapshotTargets {
     return {
       write: (bytes) => {
         let count = pipe.write(bytes, 0);
-        // A write stops at the end of the ring.
+        // Write a second time, because a single write stops where the ring buffer wraps around.
         count += pipe.write(bytes, count);
         unannounced += count;
         if (unannounced >= WAKE_EVERY_BYTES) wakeReaders();
@@ -83,7 +89,7 @@ export class SnapshotTargets {
 
   private openFile(load: Load): SnapshotTarget {
     const { settings } = this.worker;
-    // The name is the same after a restart, so that crashes do not fill the disk.
+    // The file name stays the same across restarts, so that files left by crashes do not fill the disk.
     const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || process.pid}`)}`;
     removeQuietly(systemFiles, path);
     const fd = onDisk(() => systemFiles.open(path, OPEN.create));

@@ -1,6 +1,6 @@
 /**
- * The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on
- * the acceptor.
+ * Updates a replica's files after a full synchronization: its journal, and the received snapshot file. Runs on the
+ * acceptor.
  */
 
 import { open } from 'node:fs/promises';
@@ -23,8 +23,8 @@ import { type JournalStart, JournalWords } from '../../../storage/journal/journa
 import type { SyncSource } from '../sync-messages.ts';
 
 /**
- * Writes the hidden databases as a data set that replaces the old one. No latch is held while files are written.
- * Returns where the journals go on after the swap, or why the old files stay.
+ * Writes the hidden databases as a new data set that replaces the old one. No latch is held while files are written.
+ * Returns the positions at which the journals continue after the swap, or an error message if the old files were kept.
  */
 export async function replaceJournal(
   acceptor: Acceptor,
@@ -41,7 +41,7 @@ export async function replaceJournal(
     const written = await writeBases(location, memory.journal.shards, snapshots, () => {}, { libraries });
     if (typeof written === 'string') return written;
     if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
-    // From here on, changes concern only the old data.
+    // Close the old journals: any change from here on affects only the old data, which is about to be replaced.
     await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
     new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
     return installDataSet(acceptor, location, written.bases);
@@ -66,7 +66,8 @@ function installDataSet(
     return shards.map((one) => startOf(one, policies[one.shard]));
   } catch (error) {
     if (!isSystemError(error)) throw error;
-    // The old files are closed: no change is made until JournalRenewal has written new ones.
+    // The old files are already closed, so report a sync failure: writes are blocked until JournalRenewal has written
+    // new files.
     const control = new JournalControl(journal);
     control.reportSyncFailure(0, errnoOf(error));
     control.wakeJournalThread();

@@ -38,8 +38,8 @@ export interface SyncLoadDeps extends RdbLoadDeps {
 }
 
 /**
- * Loads the worker's share in steps. A snapshot that cannot be loaded is returned as a failure, not thrown: the server
- * goes on.
+ * Loads the worker's share incrementally. If the snapshot cannot be loaded, it returns a failure instead of throwing,
+ * so that the server keeps running.
  */
 export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSteps<SyncLoaded> {
   const libraries: string[] = [];
@@ -74,7 +74,7 @@ function* freeDropped({ spaces, latches, owns }: RdbLoadDeps): LoadSteps<void> {
   for (const [shard, latch] of latches.entries()) {
     for (let more = owns(shard); more; yield) {
       if (!latch.tryAcquire()) continue;
-      // During a snapshot, freed memory would be copied for it.
+      // Do not free memory while a snapshot is running, because copy-on-write would copy the freed blocks.
       more = !spaces[shard].arena.capturing() && spaces[shard].freeDropped(FREED_PER_STEP);
       latch.release();
     }

@@ -1,12 +1,13 @@
 /**
- * A full synchronization, as the acceptor of the replica runs it.
+ * A full synchronization on the replica, run by the acceptor.
  *
  *   lock ─► drop the old data, unless it is kept ─► workers load the hidden databases ─► write them as a new data set ─► swap
  *
- * Invariant 1: the files hold the old data set until the new one is complete, and the new one before any client sees
- *              it. So the journal keeps its promises for every change after the snapshot, also after a promotion.
- * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases
- *              are empty.
+ * Invariant 1: the files contain the old data set until the new data set is complete, and contain the new data set
+ * before any client sees it. So the journal's durability guarantees apply to every change after the snapshot, even
+ * after a promotion.
+ * Invariant 2: when the synchronization ends, successfully or not, memory and journal contain the same data, and the
+ * hidden databases are empty.
  */
 
 import { statSync } from 'node:fs';
@@ -29,11 +30,11 @@ import { loadHidden } from './hidden-load.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 
 const LOCK_POLL_MS = 2;
-/** Commands wait this long for a small snapshot. Then they get LOADING. */
+/** While a small snapshot is loading, commands wait up to this long before they fail with LOADING. */
 const BRIEF_LOAD_MS = 1000;
 const NOT_WANTED: SyncFailure = { errorText: 'the server does not follow this master any more', cause: 'other' };
 
-/** Carries out one FullSyncRequest. `run` reports the outcome to worker 0 with `sync-ended`. */
+/** Executes one FullSyncRequest. `run` reports the outcome to worker 0 with `sync-ended`. */
 export class SyncRun {
   private readonly acceptor: Acceptor;
   private readonly order: FullSyncRequest;
@@ -41,7 +42,8 @@ export class SyncRun {
 
   constructor(acceptor: Acceptor, order: FullSyncRequest) {
     this.acceptor = acceptor;
-    // A journal that cannot be written could not bring the old data back.
+    // Keep the old data in memory if the journal is unwritable, because it could not be restored from the journal after
+    // a failed load.
     const isDiskBroken = new JournalControl(acceptor.memory.journal).state !== 0;
     this.order = { ...order, keepsOld: order.keepsOld || isDiskBroken };
   }
@@ -67,7 +69,9 @@ export class SyncRun {
     return new JournalControl(this.acceptor.memory.journal).policy(0) !== POLICY.none;
   }
 
-  /** Enters the loading state, in which REPLICAOF is refused or waits. Returns why the load cannot begin, or null. */
+  /**
+   * Enters the loading state, in which REPLICAOF fails or waits. Returns the reason why the load cannot begin, or null.
+   */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings)))
@@ -77,11 +81,12 @@ export class SyncRun {
     let begins = false;
     await underAllLatchesSoon(access, () => {
       begins = this.isWanted();
-      // As in Redis, clients read the old data only if it is an earlier state of the same history.
+      // As in Redis, clients may read the old data during the load only if it has the same replication ID as the
+      // snapshot.
       if (begins) access.setState(briefBit | (keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading), true);
     });
     this.timeout = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
-    // A snapshot of the old data would keep its memory, and could replace the newer file.
+    // Stop a running snapshot of the old data: it would keep that data in memory, and could overwrite the newer file.
     if (begins) await snapshots.stop();
     return begins ? null : NOT_WANTED;
   }
@@ -93,8 +98,8 @@ export class SyncRun {
   }
 
   /**
-   * Stops holding commands back. It needs no latch: while the load goes on, its other bit refuses the commands that
-   * have waited.
+   * Clears STATE.briefLoad, so that commands stop waiting. No latch is needed: if the load is still running, the
+   * loading bit makes those commands fail.
    */
   private endBriefLoad(): void {
     const { access } = this.acceptor;

@@ -1,4 +1,4 @@
-/** FT.CURSOR READ and DEL. They run in one piece under the latch of CURSOR_SHARD. */
+/** FT.CURSOR READ and FT.CURSOR DEL. Both run to completion under the latch of CURSOR_SHARD. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -10,7 +10,8 @@ import { CURSOR_SHARD, type Cursor, Cursors, factOf } from './cursors.ts';
 import { beginRows } from './row-pages.ts';
 
 /**
- * Reads `index cursor-id`, and returns the cursor. Throws SearchError with `missing` if the index has no such cursor.
+ * Consumes the arguments `index cursor-id`, and returns the cursor table and the cursor. Throws SearchError with the
+ * message `missing` if the index has no such cursor.
  */
 function findCursor(ctx: CommandContext, words: Words, missing: string): [Cursors, Cursor] {
   const name = words.next('FT.CURSOR');

@@ -1,10 +1,9 @@
 /**
- * The cursors of all threads. A cursor has the rest of a finished result, so reading it needs neither the index nor the
- * thread that made it. They lie in the arena of the indexes of one shard, whose latch all methods need, and count for
- * maxmemory.
+ * The FT.AGGREGATE cursors, shared by all threads. A cursor stores the remaining rows of a fully computed result, so
+ * reading it needs neither the index nor the thread that created it. Cursors are stored in the index arena of
+ * CURSOR_SHARD and count towards maxmemory. All methods require that shard's latch.
  *
- *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has the id 0. The table exists only while there is a
- *           cursor
+ *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has id 0. Allocated only while there are cursors
  *   block   | next block | offset of the first unread row | end | rows of a page (row-pages.ts) … |
  */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -15,14 +14,14 @@ import { MAX_CURSORS } from '../search-settings.ts';
 import { copyRows } from './row-pages.ts';
 
 export const CURSOR_SHARD = 0;
-/** The rows of all cursors together take at most this much. */
+/** The maximum total size of the rows of all cursors. */
 const MAX_CURSOR_BYTES = 256 * 2 ** 20;
 /**
- * They also take at most this share of maxmemory. Otherwise a user who may only read could evict all keys, or stop all
- * writes.
+ * The maximum share of maxmemory that cursors may use. Without this limit, a read-only user could evict all keys or
+ * block all writes.
  */
 const MAX_MEMORY_SHARE = 0.1;
-/** A read ends with the page that brings it to this size, because it copies under the latch. */
+/** A read stops after the page that brings its reply to this size, because the rows are copied under the latch. */
 const MAX_READ_BYTES = 4 * 2 ** 20;
 const NO_ROOM = 'OOM there is no room for the cursor';
 const SLOT = {
@@ -43,22 +42,23 @@ const BLOCK = { next: 0, offset: 4, end: 8 } as const;
 const HEADER_BYTES = 12;
 
 /**
- * What a cursor remembers of its query. `count` is the number of rows in a read, and `total` that of all rows without a
+ * The metadata of a cursor. `count` is the default number of rows per read, and `total` is the query's row count before
  * LIMIT.
  */
 export type CursorFacts = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 'total' | 'idleMs', number>>;
 
-/** A view of one slot. It is valid while the latch is held. */
+/** A view of one slot of the cursor table. Valid only while the latch is held. */
 export type Cursor = Float64Array;
 
-/** Returns one of the numbers of a cursor's slot, by its name. */
+/** Returns one metadata field of a cursor. */
 export function factOf(cursor: Cursor, name: keyof CursorFacts): number {
   return cursor[SLOT[name]];
 }
 
 /**
- * Frees the cursors whose index is not in the catalog. The same definition gives the same id again, so this must be
- * done before an index is created. It needs the latch of CURSOR_SHARD. With `nowMs`, expired cursors are freed, too.
+ * Frees the cursors whose index is no longer in the catalog and, if `nowMs` is given, the expired cursors. Must be
+ * called before an index is created, because an identical definition gets the same index id again. Requires the latch
+ * of CURSOR_SHARD.
  */
 export function freeEndedCursors(memory: KeyIndex, catalog: Catalog, nowMs = Number.NEGATIVE_INFINITY): void {
   if (memory.cursorRoot === 0) return;
@@ -66,7 +66,7 @@ export function freeEndedCursors(memory: KeyIndex, catalog: Catalog, nowMs = Num
   new Cursors(memory, nowMs).sweep((id) => ids.has(id));
 }
 
-/** Create one for each hold of the latch. `nowMs` is the monotonic time. */
+/** Access to the cursor table. Create a new instance for each latch acquisition. `nowMs` is monotonic time. */
 export class Cursors {
   private readonly memory: KeyIndex;
   private readonly nowMs: number;
@@ -99,7 +99,9 @@ export class Cursors {
       .map((cursor) => cursor[SLOT.indexId]);
   }
 
-  /** Returns a cursor that has not expired, and renews its timeout. */
+  /**
+   * Returns the cursor with this id and renews its idle timeout. Returns undefined if it does not exist or has expired.
+   */
   find(id: number): Cursor | undefined {
     const [cursor] = this.slots((other) => other === id && id !== 0, 1);
     if (cursor === undefined || cursor[SLOT.expiryMs] <= this.nowMs) return undefined;
@@ -108,8 +110,8 @@ export class Cursors {
   }
 
   /**
-   * Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room,
-   * or if the index already has `maxPerIndex` cursors.
+   * Creates a cursor to which the caller will append `bytes` bytes of pages. `maxmemory` is 0 if there is no limit.
+   * Throws SearchError if a memory or cursor limit is reached, including `maxPerIndex`.
    */
   open(facts: CursorFacts, bytes: number, maxmemory: number, maxPerIndex: number): void {
     const { memory } = this;
@@ -135,7 +137,7 @@ export class Cursors {
     return this.memory.arena.bytesOf(block, HEADER_BYTES);
   }
 
-  /** If there is no memory, it frees the cursor and throws SearchError. */
+  /** Copies a page of rows to the end of a cursor. If memory is exhausted, frees the cursor and throws SearchError. */
   append(cursor: Cursor, page: Buffer): void {
     const { arena } = this.memory;
     const end = HEADER_BYTES + page.length;
@@ -155,8 +157,9 @@ export class Cursors {
   }
 
   /**
-   * Moves up to `count` rows to `out`, and returns their number. If there were fewer left, it closes the cursor, whose
-   * id is then 0. So a full last read is followed by an empty one, as in Redis.
+   * Moves up to `count` rows to `out` and returns how many were moved. If fewer than `count` remained, closes the
+   * cursor, which sets its id to 0. As in Redis, a read that exactly exhausts the rows is therefore followed by an
+   * empty read.
    */
   read(cursor: Cursor, count: number, out: ReplyWriter): number {
     let rows = 0;
@@ -180,7 +183,7 @@ export class Cursors {
     this.memory.arena.release(block);
   }
 
-  /** Frees the rows and the slot. The next sweep frees an empty table. */
+  /** Frees a cursor's rows and slot. The table itself is freed by the next `sweep` if it is empty. */
   clear(cursor: Cursor): void {
     while (cursor[SLOT.first] !== 0) this.freeFirst(cursor);
     cursor.fill(0);

@@ -1,4 +1,6 @@
-/** The expressions of APPLY and FILTER. A text becomes a tree of closures; no code is generated. */
+/**
+ * The expression language of APPLY and FILTER. An expression is compiled to a tree of closures; no code is generated.
+ */
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { SearchError } from '../search-error.ts';
@@ -14,18 +16,18 @@ import {
   valueBytes,
 } from './row-values.ts';
 
-/** Throws SearchError if the row lacks a property, or a value has the wrong type. */
+/** Evaluates an expression for a row. Throws SearchError if the row lacks a property, or a value has the wrong type. */
 export type Expression = (row: Row) => Value;
 
-/** What the names in an expression refer to. */
+/** Resolves the properties and parameters that an expression names. */
 export interface Scope {
-  /** Is called for each `@name`. Throws SearchError if rows cannot have that property. */
+  /** Called at parse time for each `@name`. Throws SearchError if the property is not available in the rows. */
   use(property: string): void;
   /** Returns the value of `$name`, or throws SearchError. */
   parameter(name: string): string;
 }
 
-/** These two bound the stack that parsing and evaluating need. */
+/** These two limits bound the stack depth of parsing and evaluation. */
 const MAX_TOKENS = 2048;
 const MAX_DEPTH = 64;
 const MAX_LENGTH = 64 * 1024;
@@ -47,8 +49,8 @@ const arithmetic =
     run(numberOf(left(row)), numberOf(right(row)));
 
 /**
- * A number and a string are compared as numbers if the string spells one, and otherwise as strings. The order of NaN is
- * NaN.
+ * Compares the operands of a comparison operator. A number and a string are compared numerically if the string parses
+ * as a number, and otherwise as strings. A numeric comparison with NaN returns NaN.
  */
 function order(a: Value, b: Value): number {
   if (typeof a === 'string' && typeof b === 'number') return -order(b, a);
@@ -67,12 +69,12 @@ const comparison =
     return Number(holds(order(a, b)));
   };
 
-/** C gives 1 where JavaScript gives NaN. */
+/** Exponentiation with the semantics of C's `pow`, which returns 1 in some cases where `**` returns NaN. */
 const power = (a: number, b: number): number =>
   a === 1 || (a === -1 && Math.abs(b) === Number.POSITIVE_INFINITY) ? 1 : a ** b;
 
 const POWER_LEVEL = 6;
-/** An operator of a higher level binds more tightly. */
+/** The binary operators with their precedence levels. A higher level binds more tightly. */
 const OPERATORS = new Map<string, readonly [level: number, make: Operator]>([
   ['||', [1, (left, right) => (row) => Number(isTrue(left(row)) || isTrue(right(row)))]],
   ['&&', [2, (left, right) => (row) => Number(isTrue(left(row)) && isTrue(right(row)))]],
@@ -93,8 +95,8 @@ const OPERATORS = new Map<string, readonly [level: number, make: Operator]>([
 const unescaped = (text: string): string => text.replace(/\\(.)/gs, '$1');
 
 /**
- * Returns the evaluator of an expression, which counts its work in `budget`. Throws SearchError if the text is not
- * valid.
+ * Compiles an expression. The returned evaluator charges its work to `budget`. Throws SearchError if the expression is
+ * invalid.
  */
 export function parseExpression(text: string, scope: Scope, budget: Budget): Expression {
   if (text.length > MAX_LENGTH) throw new SearchError('Syntax error: the expression is longer than 64 KiB');
@@ -111,7 +113,7 @@ export function parseExpression(text: string, scope: Scope, budget: Budget): Exp
 
 class Parser {
   tokens = 0;
-  /** The next token, which is empty at the end, and the offset behind it. */
+  /** The lookahead token (empty at the end of the input), and the offset after it. */
   private token = '';
   private end = 0;
   private depth = 0;
@@ -150,7 +152,7 @@ class Parser {
     return new SearchError(`Syntax error at offset ${this.end - this.token.length} near '${this.token.slice(0, 40)}'`);
   }
 
-  /** Reads operands that are joined by operators of at least this level. */
+  /** Parses an expression whose binary operators have a precedence of at least `minLevel` (precedence climbing). */
   binary(minLevel: number): Expression {
     if (++this.depth > MAX_DEPTH) throw new SearchError('Syntax error: the expression is nested too deeply');
     let left = this.operand();
@@ -187,7 +189,7 @@ class Parser {
     return sign === '-' ? (row) => -numberOf(inner(row)) : (row) => numberOf(inner(row));
   }
 
-  /** Returns the value of the next token, or undefined if it is no constant. */
+  /** Returns the value of the lookahead token if it is a literal or a parameter, otherwise undefined. */
   private constant(): Value | undefined {
     const { token } = this;
     if (/^["']./s.test(token)) return unescaped(token.slice(1, -1));

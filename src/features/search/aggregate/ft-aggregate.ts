@@ -22,11 +22,17 @@ const ALL_ROWS: ReplyRange = { first: 0, end: Number.POSITIVE_INFINITY, isVerbat
 interface Aggregated {
   readonly encoder: RowEncoder;
   readonly total: number;
-  /** The rows of the reply, if a LoadQuota applied to them. The encoder lacks the rows that are not loaded. */
+  /**
+   * The keys of the reply's rows, tracked only if a LoadQuota was applied. Rows whose fields were not loaded are
+   * missing from the encoder.
+   */
   readonly hits: { key: string; isLoaded: boolean }[];
 }
 
-/** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
+/**
+ * Runs FT.AGGREGATE in steps, parsing from the argument after the index name. Throws SearchError on invalid arguments
+ * or on timeout.
+ */
 export function* ftAggregate(call: SearchCall): Steps {
   const { index, words, budget } = call;
   const text = words.next('the query');
@@ -43,7 +49,7 @@ export function* ftAggregate(call: SearchCall): Steps {
   yield* replyRows(call, encoder, total, request.cursor);
 }
 
-/** Runs the query and its pipeline once. `quota` bounds the rows that wait in a final SORTBY. */
+/** Runs the query and its pipeline once. `quota` limits the size of the rows buffered in a final SORTBY. */
 function* aggregate(
   call: SearchCall,
   request: AggregateRequest,
@@ -72,7 +78,7 @@ function* aggregate(
   const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
   const range = request.cursor === null ? replyRangeOf(stages) : null;
   const search = eachHit(call, query, wanted, range, (hit) => found.add(hit));
-  // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
+  // Between search steps, release the latch and run the rows found so far through the pipeline.
   for (const shard of search) {
     if (found.hits.length > 0) yield* call.timedSteps(query.timeoutMs, pipeline.feed(found.take()));
     if (pipeline.isSatisfied && !request.countsAll) break;
@@ -83,7 +89,7 @@ function* aggregate(
   return { encoder, total: pipeline.total, hits };
 }
 
-/** The hits that wait for the release of the latch under which they were found. */
+/** Buffers the hits found under a latch until the latch is released and they can enter the pipeline. */
 class FoundRows {
   readonly hits: Hit[] = [];
   private bytes = 0;
@@ -109,7 +115,7 @@ class FoundRows {
   }
 }
 
-/** Returns the function that makes the row of a hit. Distances and NUMERIC fields become numbers. */
+/** Returns a function that converts a hit to a row. Vector distances and NUMERIC fields become numbers. */
 export function rowMaker(
   { index }: SearchCall,
   request: AggregateRequest,
@@ -119,7 +125,8 @@ export function rowMaker(
   const typed = (source: string, text: string): Value => {
     const type = distances.includes(source) ? 'NUMERIC' : types.get(source);
     if (type === 'NUMERIC') return asNumber(text) ?? text;
-    // What a path outside the schema selects comes as text. It counts as a number if that changes none of its digits.
+    // The value of a JSONPath outside the schema is loaded as a string. Treat it as a number only if formatting that
+    // number reproduces the string.
     const n = type === undefined && index.isJson && source !== KEY_FIELD ? asNumber(text) : null;
     return n !== null && numberText(n) === text ? n : text;
   };
@@ -150,8 +157,8 @@ function* replyRows(call: SearchCall, encoder: RowEncoder, total: number, cursor
 }
 
 /**
- * Returns the id of a new cursor with these pages. If the call ends before its reply, the cursor stays until it
- * expires.
+ * Stores these pages in a new cursor and returns its id. If the command is aborted before it replies, the cursor
+ * remains until it expires.
  */
 function* storeCursor(
   call: SearchCall,
@@ -160,8 +167,8 @@ function* storeCursor(
   { count, idleMs }: CursorOptions,
 ): Steps<number> {
   const { ctx } = call;
-  // The id is below 2^53 for clients that read integers as doubles, and random so that nobody finds the cursor of
-  // another client.
+  // The id is below 2^53 for clients that parse integers as doubles, and random so that a client cannot guess another
+  // client's cursor.
   const id = 1 + (ctx.random32() >>> 12) * 2 ** 32 + ctx.random32();
   const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
   const bytes = pages.reduce((sum, page) => sum + page.length, 0);

@@ -1,5 +1,6 @@
 /**
- * The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts.
+ * The built-in expression functions that evaluate all their arguments. The lazily evaluated `exists` and `case` are in
+ * expression.ts.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -10,14 +11,14 @@ import { SearchError } from '../search-error.ts';
 import { asNumber, asText, ENTRY_BYTES, isList, type Value } from './row-values.ts';
 import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';
 
-/** The longest text that `format` makes. */
+/** The maximum length of the result of `format`. */
 const MAX_FORMATTED_BYTES = 2 ** 20;
-/** The most elements that `split` makes. */
+/** The maximum number of elements that `split` returns. */
 const MAX_PARTS = 1024;
-/** Each part of `split` is a copy. */
+/** The work charged per element of `split`, each of which may be copied. */
 const WORK_PER_PART = 512;
 /**
- * The work for each byte of a text beyond ASCII that changes its case, and for each byte of a format, which may have
+ * The work charged per byte: for changing the case of a non-ASCII string, and for a format string, which may contain
  * many directives.
  */
 const WORK_PER_BYTE = { unicodeCase: 12, format: 64, timeFormat: 512 } as const;
@@ -26,13 +27,13 @@ export type ExpressionFunction = readonly [
   minArguments: number,
   maxArguments: number,
   run: (...args: Value[]) => Value,
-  /** Returns the work of a call that can take longer than reading its arguments. It is counted before the call. */
+  /** Returns the extra work of a call that can cost more than reading its arguments. It is charged before the call. */
   workOf?: (...args: Value[]) => number,
 ];
 
 /**
- * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the budget counts only the part. So
- * a short part of a long text is copied.
+ * Returns text[start, end). A V8 sliced string keeps its whole parent alive while the budget counts only the slice, so
+ * a slice that is much shorter than its parent is copied.
  */
 function partOf(text: string, start: number, end: number): string {
   const part = text.slice(start, end);
@@ -58,7 +59,10 @@ function mapNull<From>(value: From | null, run: (value: From) => Value): Value {
 
 const roundedTo = (seconds: number) => ofDate((date) => Math.floor(date.getTime() / 1000 / seconds) * seconds);
 
-/** Bytes that are no UTF-8 change only in their ASCII letters. */
+/**
+ * Builds `upper` or `lower` from a case conversion. In a string that is not valid UTF-8, only ASCII letters are
+ * converted.
+ */
 function changingCase(change: (text: string) => string): ExpressionFunction {
   const ascii = Uint8Array.from({ length: 128 }, (_, byte) => change(String.fromCharCode(byte)).charCodeAt(0));
   const run = (value: Value): Value => {
@@ -80,15 +84,14 @@ function numberFor(value: Value, user: string): number {
 }
 
 /**
- * Returns how often `part` occurs, also overlapping. The method of Knuth, Morris and Pratt takes linear time, unlike
- * `indexOf`.
+ * Counts the occurrences of `part` in `whole`, including overlapping ones. Uses Knuth-Morris-Pratt, which unlike
+ * `indexOf` guarantees linear time.
  */
 function contains(whole: Value, part: Value): number {
   const [text, wanted] = [asText(whole, 'contains'), asText(part, 'contains')];
   if (wanted === '') return text.length + 1;
   if (wanted.length > text.length) return 0;
-  // Entry i is the length of the longest start of `wanted` with which its first i characters end, without being all of
-  // them.
+  // The failure function: entry i is the length of the longest proper prefix of wanted[0, i) that is also its suffix.
   const borders = newArray(Int32Array, wanted.length + 1);
   const advanced = (matched: number, code: number): number => {
     while (matched > 0 && wanted.charCodeAt(matched) !== code) matched = borders[matched];
@@ -105,12 +108,15 @@ function contains(whole: Value, part: Value): number {
   return count;
 }
 
-/** Returns the `workOf` for a function that has a format as this argument, which may be left out. */
+/** Returns a `workOf` that charges `weight` per byte of the optional format string at index `argument`. */
 function formatWork(argument: number, weight: number): (...args: Value[]) => number {
   return (...args) => (typeof args[argument] === 'string' ? args[argument].length * weight : 0);
 }
 
-/** A negative offset counts from the end, and a negative count leaves out that many bytes at the end. */
+/**
+ * Returns `count` bytes from `offset` on. A negative offset counts from the end, and a negative count omits that many
+ * bytes at the end.
+ */
 function substr(value: Value, offset: Value, count: Value): string {
   const text = asText(value, 'substr');
   const [from, length] = [Math.trunc(numberFor(offset, 'substr')), Math.trunc(numberFor(count, 'substr'))];
@@ -132,14 +138,17 @@ function format(pattern: Value, ...args: Value[]): string {
   });
 }
 
-/** Returns a table with a 1 for each byte of the text. */
+/** Returns a 256-entry lookup table with a 1 for each byte that occurs in `text`. */
 function byteSet(text: string): Uint8Array {
   const set = new Uint8Array(256);
   for (let i = 0; i < text.length; i++) set[text.charCodeAt(i)] = 1;
   return set;
 }
 
-/** Splits at each of the separators, strips the parts, and leaves out empty ones. */
+/**
+ * Splits at every character of `separators`, trims the characters of `stripped` from each element, and drops empty
+ * elements.
+ */
 function split(value: Value, separators: Value = ',', stripped: Value = ' '): string[] {
   const text = asText(value, 'split');
   const [splits, strips] = [byteSet(asText(separators, 'split')), byteSet(asText(stripped, 'split'))];
@@ -155,7 +164,10 @@ function split(value: Value, separators: Value = ',', stripped: Value = ' '): st
   return parts;
 }
 
-/** Each of the two points is a text `longitude,latitude`, or two numbers. Returns meters, rounded to centimeters. */
+/**
+ * Returns the distance between two points in meters, rounded to centimeters. Each point is either a
+ * `longitude,latitude` string or two numbers.
+ */
 function geodistance(...args: Value[]): number {
   const parts = args.flatMap((value): Value[] => (typeof value === 'string' ? value.split(/, *| +/, 3) : [value]));
   const [a, b, c, d] = parts.map((part) => asNumber(part) ?? Number.NaN);

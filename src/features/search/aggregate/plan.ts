@@ -1,6 +1,6 @@
 /**
- * Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because
- * PARAMS may follow them.
+ * Parses the arguments of FT.AGGREGATE after the query, and builds the pipeline stages. Expressions are parsed last,
+ * because PARAMS may follow them.
  */
 
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -16,7 +16,7 @@ import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStag
 
 export const SCORE_PROPERTY = '__score';
 const MAX_STEPS = 128;
-/** The max of the properties of a step, of its reducers, and of the fields to load. */
+/** The maximum number of properties and reducers in one step, and of fields in LOAD. */
 const MAX_PROPERTIES = 1024;
 /** SORTBY without MAX and LIMIT keeps this many rows, as in Redis. */
 const DEFAULT_SORTED_ROWS = 10;
@@ -41,16 +41,17 @@ export interface CursorOptions {
 }
 
 /**
- * The parsed arguments. The constructor takes all remaining words, and puts the options of the query into `options`.
+ * The parsed arguments of FT.AGGREGATE. The constructor consumes all remaining arguments, and stores the query options
+ * in `options`.
  */
 export class AggregateRequest {
-  /** The fields or paths to load, by the name of their property. */
+  /** Maps each property name to the field or path from which it is loaded. */
   readonly loads = new Map<string, string>();
-  /** The properties that come in lower case: fields with `isNormalized` that a step uses, and no LOAD has asked for. */
+  /** The properties whose values are lower-cased: `isNormalized` fields that a step uses but no LOAD requests. */
   readonly normalized = new Set<string>();
   loadsAll = false;
   addsScores = false;
-  /** WITHCOUNT: all rows are counted, also those behind a LIMIT. */
+  /** Set by WITHCOUNT: count all rows, even after a LIMIT is satisfied. */
   countsAll = false;
   cursor: CursorOptions | null = null;
   readonly steps: Step[] = [];
@@ -86,13 +87,17 @@ export class AggregateRequest {
     if (steps.length === MAX_STEPS) throw new SearchError(`An aggregation can have at most ${MAX_STEPS} steps`);
     const last = steps.at(-1);
     if (step.kind === 'LIMIT') this.addLimit(step);
-    // Query builders write LIMIT and SORTBY in the order of their calls, and mean the first rows of the sorted ones.
+    // Apply a LIMIT that directly precedes SORTBY after the sort. Query builders emit clauses in call order, but mean
+    // the first rows of the sorted result.
     else if (step.kind === 'SORTBY' && last?.kind === 'LIMIT' && steps.at(-2)?.kind !== 'SORTBY')
       steps.splice(-1, 1, { ...step, max: null }, { ...last, count: step.max ?? last.count });
     else steps.push(step);
   }
 
-  /** Overrides a LIMIT directly before it and the MAX of its SORTBY, because Redis keeps only the last row count. */
+  /**
+   * Appends a LIMIT step. It replaces a directly preceding LIMIT and overrides the MAX of the preceding SORTBY, because
+   * Redis keeps only the last row count.
+   */
   private addLimit(limit: Extract<Step, { kind: 'LIMIT' }>): void {
     const { steps } = this;
     if (steps.at(-1)?.kind === 'LIMIT') steps.pop();
@@ -151,7 +156,7 @@ function readSort(words: Words): Step {
   return { kind: 'SORTBY', keys, max: words.takes('MAX') ? words.count('MAX') || null : null };
 }
 
-/** Returns how many rows a SORTBY without MAX must keep for the steps behind it. */
+/** Returns how many rows a SORTBY without MAX must keep, given the steps that follow it. */
 function rowsToSort(later: readonly Step[]): number {
   const at = later.findIndex(({ kind }) => kind !== 'APPLY' && kind !== 'FILTER');
   const next = later[at];
@@ -161,16 +166,19 @@ function rowsToSort(later: readonly Step[]): number {
 
 export interface PlanParts {
   readonly index: IndexDefinition;
-  /** The properties that each hit of the query has: its distances. */
+  /** The properties that every hit already provides, such as vector distances. */
   readonly given: readonly string[];
-  /** The properties that Redis would give, too. They are refused, because they would be read as absent fields. */
+  /**
+   * Properties that Redis provides but Skein does not. Using one is an error, because it would otherwise be treated as
+   * a missing field.
+   */
   readonly lacking?: readonly string[];
   readonly budget: Budget;
   parameter(name: string): string;
   random32(): number;
 }
 
-/** Makes the stages of a request. It adds the fields of the schema that they use to the request's `loads`. */
+/** Builds the pipeline stages of a request, and adds the schema fields that they use to `request.loads`. */
 export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<Stage[]> {
   const { index, budget, parameter, random32 } = parts;
   let known = new Set([...parts.given, ...request.loads.keys(), ...(request.addsScores ? [SCORE_PROPERTY] : [])]);
@@ -224,7 +232,7 @@ export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<
   const stages: Stage[] = [];
   for (const [at, step] of request.steps.entries()) {
     stages.push(stageOf(step, at));
-    // A long expression takes a millisecond to parse.
+    // Yield after each stage, because parsing a long expression takes a millisecond.
     yield NO_LATCH;
   }
   return stages;

@@ -18,7 +18,7 @@ import {
 /** The state of one reducer in one group. */
 export interface Accumulator {
   add(row: Row): void;
-  /** Long work that must be done before `result`. */
+  /** Performs any long-running work in steps. Must be run to completion before `result` is called. */
   prepare?(): Steps<void>;
   result(): Value;
 }
@@ -27,14 +27,17 @@ export type Reducer = () => Accumulator;
 
 export interface ReducerScope {
   readonly budget: Budget;
-  /** Returns the name of the property in an argument. Throws SearchError if rows cannot have it. */
+  /**
+   * Returns the property name that a reducer argument refers to. Throws SearchError if the property is not available in
+   * the rows.
+   */
   property(word: string): string;
   random32(): number;
 }
 
 const MAX_SAMPLE_SIZE = 1000;
 
-/** Calls `visit` for a value, or for each element of a list. It leaves out null. */
+/** Calls `visit` for a scalar value, or recursively for each element of a list. Skips null and missing values. */
 function eachElement(value: Value | undefined, budget: Budget, visit: (element: Value) => void): void {
   if (value === undefined || value === null) return;
   budget.spend(valueBytes(value));
@@ -42,7 +45,9 @@ function eachElement(value: Value | undefined, budget: Budget, visit: (element: 
   else visit(value);
 }
 
-/** Returns the `add` of an accumulator that takes the numbers of a property and leaves out other values. */
+/**
+ * Returns an `Accumulator.add` that passes the numeric values of property `name` to `add`, and ignores other values.
+ */
 function addingNumbers(name: string, budget: Budget, add: (n: number) => void): Accumulator['add'] {
   const visit = (element: Value): void => {
     const n = asNumber(element);
@@ -56,7 +61,7 @@ class Moments {
   sum = 0;
   min = Number.POSITIVE_INFINITY;
   max = Number.NEGATIVE_INFINITY;
-  /** The sum of the squared distances from the mean, by Welford's method. */
+  /** The sum of squared deviations from the mean, computed with Welford's algorithm. */
   squares = 0;
   private mean = 0;
 
@@ -133,7 +138,10 @@ const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { budget, prop
   };
 };
 
-/** The result is the least number that at least this share of the numbers does not exceed. */
+/**
+ * `QUANTILE property q`, using the nearest-rank method: returns the smallest value such that at least the fraction q of
+ * all values are less than or equal to it.
+ */
 const quantile: Maker = ([word, shareWord], { budget, property }) => {
   const [name, share] = [property(word), asNumber(shareWord) ?? -1];
   if (share < 0 || share > 1) throw new SearchError('Bad arguments for QUANTILE: the quantile must be between 0 and 1');

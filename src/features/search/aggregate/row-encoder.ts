@@ -1,4 +1,4 @@
-/** Turns the rows that leave a pipeline into pages (row-pages.ts). */
+/** Encodes the output rows of a pipeline into pages (row-pages.ts). */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -7,7 +7,7 @@ import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { LENGTH_BYTES } from './row-pages.ts';
 import { ENTRY_BYTES, isList, numberText, type Row, rowBytes, type Value } from './row-values.ts';
 
-/** A page ends with the row that brings it to this length. */
+/** A page is closed after the row that brings it to this size. */
 const PAGE_BYTES = 64 * 1024;
 const NO_LENGTH = Buffer.alloc(LENGTH_BYTES);
 
@@ -22,8 +22,8 @@ export class RowEncoder {
   private replyBytes = 0;
 
   /**
-   * In RESP3 a row of FT.AGGREGATE is wrapped in another map. A `plain` one is not. The first `replyRows` rows count
-   * for the output limit; the others go to a cursor.
+   * With `form` `wrapped`, each RESP3 row is nested in an outer map, as FT.AGGREGATE requires. Only the first
+   * `replyRows` rows count towards the client's output limit; the rest go to a cursor.
    */
   constructor(resp: 2 | 3, budget: Budget, form: 'wrapped' | 'plain', replyRows = Number.POSITIVE_INFINITY) {
     this.replyRows = replyRows;
@@ -64,7 +64,7 @@ export class RowEncoder {
     if (budget.needsPause(maxBytes)) yield NO_LATCH;
   }
 
-  /** Returns all pages. No row may follow. */
+  /** Returns all pages. `add` must not be called afterwards. */
   finish(): Buffer[] {
     if (this.out.pos > 0) this.endPage();
     return this.pages;

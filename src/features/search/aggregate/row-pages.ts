@@ -1,16 +1,15 @@
 /**
- * Rows in the form of a reply. They are kept in pages, so that a cursor can store them and any thread can send them
- * without decoding.
+ * Pages of RESP-encoded rows. A cursor can store these pages, and any thread can send them without decoding.
  *
- *   page   for each row: | its length, 4 bytes | its reply |
+ *   page   for each row: | length, 4 bytes | the row in RESP |
  */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 
 export const LENGTH_BYTES = 4;
 
 /**
- * Copies up to `maxRows` rows from the start of a page to `reply`. Returns their number, and the bytes of the page that
- * they took.
+ * Copies up to `maxRows` rows from the start of a page to `reply`. Returns the number of rows copied and the number of
+ * page bytes consumed.
  */
 export function copyRows(page: Buffer, maxRows: number, reply: ReplyWriter): [rows: number, bytes: number] {
   let [rows, at] = [0, 0];
@@ -22,7 +21,7 @@ export function copyRows(page: Buffer, maxRows: number, reply: ReplyWriter): [ro
   return [rows, at];
 }
 
-/** Begins a reply with `rows` rows. `total` is the number of rows without a LIMIT. */
+/** Writes the header of an FT.AGGREGATE reply with `rows` rows. `total` is the row count before LIMIT. */
 export function beginRows(reply: ReplyWriter, total: number, rows: number): void {
   if (reply.resp === 2) {
     reply.array(1 + rows);

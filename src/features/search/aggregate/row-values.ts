@@ -8,7 +8,7 @@ export type Value = number | string | null | readonly Value[];
 
 export interface Row {
   /**
-   * The key of its document, or the name of its group. It decides ties, so that an order does not depend on the shards.
+   * The document's key or the group's identity. It breaks ties, so that the sort order does not depend on the sharding.
    */
   readonly id: string;
   readonly values: Map<string, Value>;
@@ -17,7 +17,7 @@ export interface Row {
 }
 
 const DIGITS = 12;
-/** The heap that a value or an entry of a Map takes beside its characters, roughly. */
+/** The approximate heap overhead of a value or a Map entry, excluding string contents. */
 export const ENTRY_BYTES = 64;
 
 /** Works like `Array.isArray`, which does not narrow readonly arrays. */
@@ -25,7 +25,7 @@ export function isList(value: Value): value is readonly Value[] {
   return Array.isArray(value);
 }
 
-/** Returns a number as Redis writes it: a whole one in full, others with 12 digits. */
+/** Formats a number as Redis does: an integer in full, any other number with 12 significant digits. */
 export function numberText(n: number): string {
   if (Number.isNaN(n)) return 'nan';
   if (!Number.isFinite(n)) return n > 0 ? 'inf' : '-inf';
@@ -33,14 +33,14 @@ export function numberText(n: number): string {
   return (n < 0 ? '-' : '') + generalDigits(Math.abs(n), DIGITS);
 }
 
-/** Returns null if the value is no number and does not spell one. */
+/** Returns a number unchanged, or parses a numeric string. Returns null for any other value. */
 export function asNumber(value: Value): number | null {
   if (typeof value === 'number') return value;
   const n = typeof value === 'string' ? numberOf(value) : Number.NaN;
   return Number.isNaN(n) ? null : n;
 }
 
-/** Throws SearchError for null and lists. `user` names what needs the text. */
+/** Converts a value to a string. Throws SearchError for null and lists; `user` is the function name for that error. */
 export function asText(value: Value, user: string): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return numberText(value);
@@ -65,17 +65,20 @@ export function compareValues(a: Value, b: Value): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** Returns a text that is equal only for equal values, also if several such texts are joined. */
+/**
+ * Encodes a value as a string for use as a map key. The encoding is injective, even when several encodings are
+ * concatenated.
+ */
 export function identityOf(value: Value): string {
   if (typeof value === 'string') return `${value.length}:${value}`;
   if (value === null) return '_';
   return isList(value) ? `[${value.map(identityOf).join('')}]` : `#${value};`;
 }
 
-/** The sizes of lists, which may be long and are measured in several steps of a pipeline. */
+/** Caches the size of each list, because a list may be long and several pipeline stages measure it. */
 const listBytes = new WeakMap<readonly Value[], number>();
 
-/** Returns about the bytes that a value takes on the heap. It also stands for the work of reading it. */
+/** Estimates the heap usage of a value in bytes. The result is also used as the work of reading the value. */
 export function valueBytes(value: Value): number {
   if (!isList(value)) return ENTRY_BYTES + (typeof value === 'string' ? value.length : 0);
   let bytes = listBytes.get(value);

@@ -1,4 +1,7 @@
-/** The stages of a pipeline. They know rows only: no index, shard or reply. */
+/**
+ * A stage of an aggregation pipeline. Stages operate only on rows, and do not depend on the index, the shards or the
+ * reply.
+ */
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
@@ -19,13 +22,13 @@ import {
 } from './row-values.ts';
 
 export interface Stage {
-  /** Returns the row for the next stage, or null if it drops or keeps the row. */
+  /** Processes one row. Returns the row to pass to the next stage, or null if the stage drops or buffers it. */
   take(row: Row): Row | null;
-  /** Yields the rows that it has kept, after the last `take`. In between it yields NO_LATCH to pause. */
+  /** Yields the buffered rows after the last `take`. May yield NO_LATCH between rows to pause. */
   rest?(): Iterable<Row | typeof NO_LATCH>;
 }
 
-/** A group and each of its reducers take about this much of the heap before they keep a value. */
+/** The approximate heap usage of an empty group, and of each of its accumulators. */
 const STATE_BYTES = 6 * ENTRY_BYTES;
 
 /** Returns the stage of APPLY, which sets the property `name` in the row itself. */
@@ -59,7 +62,7 @@ export class LimitStage implements Stage {
   }
 }
 
-/** Returns the range of input rows that pass the stages, or null if a stage reads the values of the rows. */
+/** Returns the range of input rows that reach the output if all stages are LIMIT stages. Otherwise returns null. */
 export function replyRangeOf(stages: readonly Stage[]): ReplyRange | null {
   let [first, end] = [0, Number.POSITIVE_INFINITY];
   for (const stage of stages) {
@@ -75,7 +78,10 @@ export interface SortKey {
   readonly isDescending: boolean;
 }
 
-/** Sorts, and keeps only the first `max` rows. Rows that lack a property come last in both directions. */
+/**
+ * The stage of SORTBY: keeps the first `max` rows in sort order. Rows that lack a sort property come last in both
+ * directions.
+ */
 export class SortStage implements Stage {
   seen = 0;
   /** Rows that do not fit this quota are stripped to their sort keys. */
@@ -138,7 +144,7 @@ function textBytes({ values }: Row): number {
   return bytes;
 }
 
-/** Returns the first stage that keeps rows, if it sorts them and only LIMIT follows. Otherwise returns null. */
+/** Returns the first buffering stage if it is a SORTBY that only LIMIT stages follow. Otherwise returns null. */
 export function finalSortOf(stages: readonly Stage[]): SortStage | null {
   const at = stages.findIndex((stage) => stage.rest !== undefined);
   const stage = stages[at];
@@ -150,7 +156,7 @@ interface Group {
   readonly accumulators: readonly Accumulator[];
 }
 
-/** A row whose property is a list belongs to the group of each element. */
+/** The stage of GROUPBY. A row whose group property is a list is added to the group of each element. */
 export class GroupStage implements Stage {
   private readonly groups = new Map<string, Group>();
   private readonly names: readonly string[];
@@ -168,7 +174,10 @@ export class GroupStage implements Stage {
     return null;
   }
 
-  /** Adds the row to each group whose first values are `chosen`. `id` is their identity. */
+  /**
+   * Adds the row to every group whose key starts with the values in `chosen`, recursing over the remaining group
+   * properties. `id` is the `identityOf` encoding of `chosen`.
+   */
   private spread(row: Row, chosen: Value[], id: string): void {
     if (chosen.length === this.names.length) return this.addTo(row, chosen, id);
     const value = row.values.get(this.names[chosen.length]) ?? null;
@@ -204,7 +213,7 @@ export class GroupStage implements Stage {
   }
 }
 
-/** Passes rows through stages, and gives those that come out to `emit`. */
+/** Runs rows through the stages, and passes the output rows to `emit`. */
 export class Pipeline {
   private readonly stages: readonly Stage[];
   private readonly budget: Budget;
@@ -218,15 +227,18 @@ export class Pipeline {
   }
 
   /**
-   * True if a LIMIT before all sorting and grouping has its rows, so that no further row changes them. `LIMIT 0 0`
-   * counts all rows.
+   * True if a LIMIT that precedes all sorting and grouping has received all its rows, so further input cannot change
+   * the output. Never true for `LIMIT 0 0`, which counts all rows.
    */
   get isSatisfied(): boolean {
     const first = this.stages.find((stage) => stage.rest !== undefined || stage instanceof LimitStage);
     return first instanceof LimitStage && first.end > 0 && first.seen >= first.end;
   }
 
-  /** The number of rows before the LIMIT or MAX that follows the last grouping. */
+  /**
+   * The row count to report: the input rows of the first LIMIT or SORTBY after the last GROUPBY, or the output rows if
+   * there is no such stage.
+   */
   get total(): number {
     const last = this.stages.slice(this.stages.findLastIndex((stage) => stage instanceof GroupStage) + 1);
     return last.find((stage) => stage instanceof LimitStage || stage instanceof SortStage)?.seen ?? this.emitted;
@@ -249,7 +261,7 @@ export class Pipeline {
     }
   }
 
-  /** Call it after the last row. */
+  /** Flushes the buffering stages in order. Call once, after the last input row. */
   *finish(): Steps<void> {
     for (const [i, stage] of this.stages.entries()) yield* this.feed(stage.rest?.() ?? [], i + 1);
   }

@@ -1,9 +1,9 @@
 /**
- * Times as texts, with the directives of strftime and strptime in the C locale. Times are unix seconds, and texts are
- * in UTC.
+ * Formats and parses times with the directives of strftime and strptime in the C locale. Times are Unix seconds, and
+ * their string forms are in UTC.
  *
- * d3-time-format is no substitute: its parser accepts out-of-range fields and rejects trailing text, unlike strptime,
- * and it uses the global Date, which the program around an embedded server may replace.
+ * d3-time-format is not a substitute: unlike strptime, its parser accepts out-of-range fields and rejects trailing
+ * text. It also uses the global Date, which the host program of an embedded server may replace.
  */
 import { RealDate } from '../../../env/real-time.ts';
 import { SearchError } from '../search-error.ts';
@@ -52,7 +52,7 @@ const WRITERS: Readonly<Record<string, (date: Date) => string | number>> = {
   '%': () => '%',
 };
 
-/** Returns the directives, such as `%Y`, and the single characters of a format. */
+/** Splits a format into directives, such as `%Y`, and single literal characters. Expands shorthands such as `%F`. */
 function partsOf(format: string): string[] {
   if (format.length > MAX_FORMAT_LENGTH) throw new SearchError('The format of a time is too long');
   return format.replace(/%(.)/gs, (directive, letter) => SHORTHANDS[letter] ?? directive).match(/%.|./gs) ?? [];
@@ -69,7 +69,7 @@ export function formatTime(date: Date, format: string): string {
     .join('');
 }
 
-/** The max digits, the least and the greatest value of each directive that `parseTime` reads as a number. */
+/** The maximum digit count and the value range of each numeric directive of `parseTime`. */
 const NUMBERS: Readonly<Record<string, readonly [digits: number, min: number, max: number]>> = {
   Y: [4, 0, 9999],
   y: [2, 0, 99],
@@ -82,8 +82,8 @@ const NUMBERS: Readonly<Record<string, readonly [digits: number, min: number, ma
 };
 
 /**
- * Returns unix seconds, or null if the text does not begin as the format says. Parts that the format lacks are those of
- * 1970-01-01.
+ * Parses a time like strptime and returns Unix seconds, or null if the start of `text` does not match the format.
+ * Fields that the format omits default to 1970-01-01 00:00:00.
  */
 export function parseTime(text: string, format: string): number | null {
   const found: Record<string, number> = { Y: 1970, m: 1, d: 1, H: 0, M: 0, S: 0 };
@@ -102,7 +102,10 @@ function literalLength(text: string, character: string): number {
   return text[0] === character ? 1 : -1;
 }
 
-/** Stores the field at the start of `text` in `found`. Returns its length, or -1. */
+/**
+ * Parses one directive at the start of `text` and stores its value in `found`. Returns the number of characters
+ * consumed, or -1 on a mismatch.
+ */
 function readField(text: string, directive: string, found: Record<string, number>): number {
   const letter = directive[1];
   if (letter === 'b' || letter === 'B') {

@@ -1,4 +1,4 @@
-/** FT.CONFIG: the settings of search under the names that they had before Redis 8. */
+/** FT.CONFIG, which exposes the search settings under the option names used before Redis 8. */
 import { setSettings } from '../../../commands/server/config-command.ts';
 import { moduleArgumentValue } from '../../../config/module-lines.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -16,7 +16,7 @@ const OPTIONS = new Map(
     .sort(([a], [b]) => (a < b ? -1 : 1)),
 );
 
-/** Replies with the options whose names fit a pattern: as pairs in RESP2, and as a map in RESP3. */
+/** Replies with the options whose names match a glob pattern: as pairs in RESP2, and as a map in RESP3. */
 export function ftConfigGet({ server }: Session, args: Args, reply: ReplyWriter): void {
   const found = [...OPTIONS].filter(([name]) =>
     globMatch(args.buf, args.starts[2], args.ends[2], Buffer.from(name), 0, name.length, true),

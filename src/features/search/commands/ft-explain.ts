@@ -8,15 +8,18 @@ import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { SearchRequest } from './ft-search.ts';
 
-/** Each word repeats the names of its fields, so an explanation can be much longer than its query. */
+/** The output is limited because each term repeats its field names, so it can be much longer than the query. */
 const MAX_EXPLANATION_BYTES = 32 * 2 ** 20;
 const HEAP_BYTES_PER_LINE = 64;
 const WORK_PER_LINE = 512;
 
-/** Lines without line ends. They are generated lazily, so that their total size is checked as they are made. */
+/** Output lines without line terminators. They are generated lazily, so that the total size is checked as it grows. */
 type Lines = Iterable<string>;
 
-/** Replies with one text. Takes the options of FT.SEARCH, and throws SearchError for invalid arguments. */
+/**
+ * Replies with the explanation as one string. Accepts the options of FT.SEARCH, and throws SearchError for invalid
+ * arguments.
+ */
 export function* ftExplain(call: SearchCall): Steps {
   call.reply.bulkText((yield* explanation(call)).join('\n'));
 }
@@ -31,7 +34,7 @@ export function* ftExplaincli(call: SearchCall): Steps {
   }
 }
 
-/** Returns the lines, of which the last is empty. */
+/** Parses the query and returns the lines of its explanation, followed by one empty line. */
 function* explanation(call: SearchCall): Steps<string[]> {
   const { budget, index } = call;
   const text = call.words.next('the query');
@@ -117,7 +120,10 @@ function* withSuffix(lines: Lines, suffix: string): Lines {
   yield previous + suffix;
 }
 
-/** `+stem` stands for all words with that stem. A stem that differs from the word also matches as a word itself. */
+/**
+ * Explains a term and its stem expansion. `+stem` denotes all terms with that stem. A stem that differs from the term
+ * also matches as a literal term.
+ */
 function wordLines({ text, stem, scope }: WordNode, index: IndexDefinition): Lines {
   const prefix = scopeText(scope, index);
   const hasStems = index.fields.some(

@@ -1,4 +1,4 @@
-/** FT.INFO and FT.TAGVALS. Both wait until the index has all writes, as a query does. */
+/** FT.INFO and FT.TAGVALS. Like a query, both first wait until all earlier writes are indexed. */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { CURSOR_SHARD, Cursors } from '../aggregate/cursors.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -13,11 +13,12 @@ import { SearchError } from '../search-error.ts';
 const MIB = 2 ** 20;
 const TAGS_PER_STEP = 1024;
 const TAG_BYTES = 80;
-/** A term of a document takes about this much in its block and in the postings. */
+/** The approximate memory per posting, counting both the document's block and the posting list. */
 const POSTING_BYTES = 9;
 
 /**
- * Clients read this reply by position, so the names and their order are those of Redis. What Skein does not have is 0.
+ * Replies to FT.INFO. Clients parse this reply by position, so the field names and their order match Redis. Statistics
+ * that do not apply to Skein are 0.
  */
 export function* ftInfo(call: SearchCall): Steps {
   const { index, reply } = call;

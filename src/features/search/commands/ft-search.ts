@@ -16,12 +16,15 @@ const MISSING_OPTIONS = ['SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD
 const WORK_PER_HIT = 512;
 const WORK_PER_FIELD = 64;
 
-/** The options behind the query. The constructor takes all remaining words of the call, and throws SearchError. */
+/**
+ * The options of FT.SEARCH after the query. The constructor consumes all remaining arguments, and throws SearchError if
+ * they are invalid.
+ */
 export class SearchRequest extends QueryOptions {
   hasContent = true;
   withScores = false;
   withSortKeys = false;
-  /** It is null for all fields. */
+  /** The fields listed in RETURN, or null to return all fields. */
   returned: LoadedField[] | null = null;
   sortBy: string | null = null;
   isDescending = false;
@@ -50,7 +53,7 @@ export class SearchRequest extends QueryOptions {
     else if (words.takes('LIMIT')) [this.offset, this.limit] = [words.count('LIMIT'), words.count('LIMIT')];
     else if (words.takes('FILTER')) this.takeFilter(words, 'FILTER', 2);
     else if (words.takes('GEOFILTER')) this.takeFilter(words, 'GEOFILTER', 4);
-    // The count is always exact.
+    // Accepted and ignored, because the total count is always exact.
     else if (words.takes('WITHCOUNT') || words.takes('WITHOUTCOUNT')) return;
     else if (words.takes('SORTBY')) {
       if (this.sortBy !== null) throw new SearchError('Multiple SORTBY steps are not allowed');
@@ -87,7 +90,9 @@ function addReturned(fields: LoadedField[], words: Words, call: SearchCall): voi
   }
 }
 
-/** Runs the command in steps, from the word behind the index on, and writes `call.reply`. Throws SearchError. */
+/**
+ * Runs FT.SEARCH in steps, parsing from the argument after the index name, and writes `call.reply`. Throws SearchError.
+ */
 export function* ftSearch(call: SearchCall): Steps {
   const { words, index, reply } = call;
   const text = words.next('the query');

@@ -1,4 +1,4 @@
-/** What FT.CREATE and FT.DROPINDEX do with the parts of an index. */
+/** The work that FT.CREATE and FT.DROPINDEX do on the per-shard partitions of an index. */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -19,7 +19,7 @@ import { Words } from '../words.ts';
 const DELETED_PER_STEP = 128;
 const RECORD_BYTES = 64;
 
-/** Reads the keys that have changed so far, in all shards. */
+/** Indexes, in steps, the keys that are waiting in each shard's queue of changed keys. */
 export function* takeChangedKeys(ctx: CommandContext): Steps {
   const { server } = ctx.session!;
   const uptimeMs = (): number => server.uptimeMs();
@@ -38,8 +38,8 @@ export function* takeChangedKeys(ctx: CommandContext): Steps {
 }
 
 /**
- * Lets `create` store the definition of an index, whose parts then begin empty and complete (SKIPINITIALSCAN). All
- * latches must be held.
+ * Implements SKIPINITIALSCAN: drains the queues of changed keys, calls `create` to store the definition, and marks the
+ * new, empty partitions as ready. The caller must hold all latches.
  */
 export function createEmpty(ctx: CommandContext, name: string, create: () => void): void {
   const { store } = ctx.scripting!;
@@ -56,8 +56,8 @@ export function createEmpty(ctx: CommandContext, name: string, create: () => voi
 }
 
 /**
- * Deletes the keys of the documents of the index in `args`, if it exists, each with a record of its own. Throws
- * SearchError.
+ * Implements DD: deletes the key of every document in the index named in `args`, journaling one DEL per key. Does
+ * nothing if the index does not exist. Throws SearchError.
  */
 export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
   const { server } = ctx.session!;

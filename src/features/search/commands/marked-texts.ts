@@ -1,4 +1,7 @@
-/** HIGHLIGHT and SUMMARIZE of FT.SEARCH. They change the loaded texts of the hits, in steps that need no latch. */
+/**
+ * The HIGHLIGHT and SUMMARIZE options of FT.SEARCH. They rewrite the loaded field values of the hits, in steps that
+ * need no latch.
+ */
 import type { Budget } from '../../../engine/api/budget.ts';
 import { BestItems } from '../../vectors/best-items.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -11,7 +14,7 @@ import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
 import type { Words } from '../words.ts';
 
-/** LEN counts words of this many bytes, so that a summary is as long as that of Redis. */
+/** LEN is converted to bytes at this many bytes per word, so that summaries have the same length as in Redis. */
 const BYTES_PER_WORD = 6;
 /** Matches with at most this many words between them are in the same fragment. */
 const MAX_GAP = 7;
@@ -20,27 +23,27 @@ const MAX_OMITTED_BYTES = 48;
 const MATCH_BYTES = 160;
 const WORK = { byte: 16, word: 64, match: 64 } as const;
 
-/** A word of the query at text[start, end). */
+/** An occurrence of a query term at text[start, end). */
 interface Match {
   readonly start: number;
   readonly end: number;
-  /** The number of words before it. */
+  /** The token position: the number of words before the match. */
   readonly position: number;
-  /** Which word of the query it is. */
+  /** The index of the query term that matched. */
   readonly word: number;
 }
 
-/** The matches from `first` to `last`, among which are `words` different words of the query. */
+/** A run of matches, from index `first` to `last` inclusive, that contains `words` distinct query terms. */
 interface Fragment {
   readonly first: number;
   readonly last: number;
   readonly words: number;
 }
 
-/** The fields that an option is for. It is null without the option. */
+/** The fields to which HIGHLIGHT or SUMMARIZE applies, or null if the option was not given. */
 type Chosen = ReadonlySet<Field> | null;
 
-/** The two options of one command. All methods throw SearchError and the errors of the budget. */
+/** Parses and applies the HIGHLIGHT and SUMMARIZE options of one command. Methods throw SearchError or BudgetError. */
 export class TextMarks {
   private readonly index: IndexDefinition;
   private readonly budget: Budget;
@@ -64,7 +67,7 @@ export class TextMarks {
     return this.highlighted !== null || this.summarized !== null;
   }
 
-  /** Returns true if it has taken an option from `words`. */
+  /** Consumes a HIGHLIGHT or SUMMARIZE clause if one comes next. Returns true if it did. */
   take(words: Words): boolean {
     if (words.takes('HIGHLIGHT')) {
       this.highlighted = this.takeFields(words, this.highlighted);
@@ -93,13 +96,14 @@ export class TextMarks {
     return new Set(fields.filter(({ type, flags }) => type === 'TEXT' && !flags.has('NOINDEX')));
   }
 
-  /** Changes the fields of the hits. They were loaded as `contents` says. */
+  /** Highlights and summarizes the field values of `hits` in place. `contents` describes how the fields were loaded. */
   *apply(hits: readonly Hit[], query: Query, contents: HitContents): Steps {
     const { index, budget } = this;
     if (index.isJson && contents.loadsAll)
       throw new SearchError('ERR HIGHLIGHT and SUMMARIZE need RETURN with the fields of a JSON document');
     const chosen = new Set([...(this.highlighted ?? []), ...(this.summarized ?? [])]);
-    // Of several fields with one path, one with stems finds all that the others find.
+    // If several fields share a path, prefer one that uses stemming, because it matches everything that the others
+    // match.
     const byPath = new Map<string, Field>();
     for (const field of chosen)
       if (!byPath.has(field.path) || !field.flags.has('NOSTEM')) byPath.set(field.path, field);
@@ -150,7 +154,7 @@ export class TextMarks {
     return matches;
   }
 
-  /** Copies the best fragments in their order, or the beginning of a text without matches. */
+  /** Appends the best fragments to `marked` in document order, or the beginning of the text if nothing matches. */
   private *summarize(marked: MarkedText): Steps {
     const { text, matches } = marked;
     marked.joinsLines = true;
@@ -170,7 +174,10 @@ export class TextMarks {
     }
   }
 
-  /** The best have the most different words, and then the most matches. */
+  /**
+   * Groups the matches into fragments and returns the best ones in document order. Fragments rank by distinct query
+   * terms, then by number of matches.
+   */
   private *bestFragments(matches: readonly Match[]): Steps<Fragment[]> {
     const best = new BestItems<Fragment>(
       this.fragments,
@@ -195,11 +202,14 @@ export class TextMarks {
   }
 }
 
-/** Builds a text from pieces of another. The budget holds it, because tags and separators can multiply its length. */
+/**
+ * Builds a highlighted or summarized string from slices of the original. Its size is charged to the budget, because
+ * tags and separators can multiply its length.
+ */
 class MarkedText {
   readonly text: string;
   readonly matches: readonly Match[];
-  /** True if each run of white space becomes one space. */
+  /** If true, each run of whitespace is collapsed to one space. */
   joinsLines = false;
   private readonly tags: readonly string[];
   private readonly budget: Budget;
@@ -243,7 +253,10 @@ class MarkedText {
   }
 }
 
-/** Returns the end of the word that begins at `start`, or `start`. A backslash takes the next character into it. */
+/**
+ * Returns the end of the word that starts at `start`, or `start` if no word starts there. A backslash escapes the next
+ * character, which then belongs to the word.
+ */
 function wordEnd(text: string, start: number): number {
   for (let at = start; ; at++) {
     if (text[at] === '\\' && at + 1 < text.length) at++;
@@ -255,7 +268,7 @@ function isInWord(text: string, at: number): boolean {
   return at >= 0 && at < text.length && IS_WORD_BYTE[text.charCodeAt(at)] === 1;
 }
 
-/** Returns the first start of a word or of the text from `earliest` on, or `latest`. */
+/** Returns the first offset in [earliest, latest] at which a word or the text starts, or `latest` if there is none. */
 function startBehind(text: string, earliest: number, latest: number): number {
   let at = Math.min(earliest, latest);
   if (at === 0) return 0;
@@ -263,7 +276,7 @@ function startBehind(text: string, earliest: number, latest: number): number {
   return at;
 }
 
-/** Returns the last end of a word or of the text up to `latest`, or `earliest`. */
+/** Returns the last offset in [earliest, latest] at which a word or the text ends, or `earliest` if there is none. */
 function endBefore(text: string, earliest: number, latest: number): number {
   if (latest >= text.length) return text.length;
   let at = latest;

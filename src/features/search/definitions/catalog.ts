@@ -1,6 +1,6 @@
 /**
- * The indexes and their aliases, as one thread sees them. Each index is one definition of the shared store
- * (src/storage/keyspace/definitions.ts), whose records are its FT.CREATE and an FT.ALIASADD for each alias.
+ * A thread's view of the indexes and their aliases. Each index is one definition in the shared store
+ * (src/storage/keyspace/definitions.ts), whose records are its FT.CREATE and one FT.ALIASADD per alias.
  */
 import { createHash } from 'node:crypto';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
@@ -13,12 +13,12 @@ const NAME_PREFIX = 'search:';
 
 export interface CatalogEntry {
   readonly index: IndexDefinition;
-  /** It follows from the words of the index, so all threads agree on it, and FT.ALTER changes it. */
+  /** A hash of the index's FT.CREATE arguments. All threads compute the same id, and FT.ALTER changes it. */
   readonly id: number;
   readonly aliases: readonly string[];
 }
 
-/** What the store has of an index, whether it can be used or not. */
+/** The stored FT.CREATE arguments and aliases of an index, whether or not this version can use its definition. */
 export interface StoredIndex {
   readonly words: readonly string[];
   readonly aliases: readonly string[];
@@ -26,7 +26,9 @@ export interface StoredIndex {
 
 const catalogs = new WeakMap<ScriptStore, Catalog>();
 
-/** Returns the present catalog. Only under a latch does it stay that of the server. */
+/**
+ * Returns this thread's catalog, refreshed from the store. It is guaranteed to stay current only while a latch is held.
+ */
 export function catalogOf(store: ScriptStore): Catalog {
   let catalog = catalogs.get(store);
   if (catalog === undefined) catalogs.set(store, (catalog = new Catalog(store)));
@@ -42,15 +44,18 @@ function storedIndex({ records: [words, ...aliasRecords] }: Definition): StoredI
 export class Catalog {
   /** The indexes by name. The map is replaced with each change. */
   entries: ReadonlyMap<string, CatalogEntry> = new Map();
-  /** The sum of all ids, by which a shard knows quickly whether it has the right parts. */
+  /** The sum of all index ids. A shard compares it to detect quickly whether its partitions match the catalog. */
   signature = 0;
-  /** About what the parsed indexes take of the heap. */
+  /** The estimated heap usage of the parsed definitions. */
   heapBytes = 0;
-  /** Why definitions cannot be used, by the name of the index. Redis or a later version has written them. */
+  /**
+   * The parse error of each unusable definition, by index name. Such definitions were written by Redis or by a later
+   * version of Skein.
+   */
   readonly errors = new Map<string, string>();
   private readonly store: ScriptStore;
   private readonly parsed = new WeakMap<Definition, CatalogEntry>();
-  /** The name of the index of each alias. */
+  /** Maps each alias to its index name. */
   private readonly byAlias = new Map<string, string>();
   private changes = -1;
   private prefixTable: PrefixTable<CatalogEntry> | null = null;
@@ -110,7 +115,10 @@ export class Catalog {
     return this.entries.get(name);
   }
 
-  /** Returns the name of the index with this name or alias. This and the next two methods know all definitions. */
+  /**
+   * Resolves a name or alias to an index name. Unlike `find`, this method, `ownerOf` and `stored` also work for
+   * unusable definitions.
+   */
   nameOf(nameOrAlias: string): string | undefined {
     return this.entries.has(nameOrAlias) || this.errors.has(nameOrAlias) ? nameOrAlias : this.ownerOf(nameOrAlias);
   }
@@ -125,7 +133,10 @@ export class Catalog {
     return definition && storedIndex(definition);
   }
 
-  /** Stores an index with the words of its FT.CREATE. Throws SearchError if there is no room. */
+  /**
+   * Stores or replaces an index, given its FT.CREATE command (`words`) and its aliases. Throws SearchError if the store
+   * is full.
+   */
   put(words: readonly string[], aliases: readonly string[]): void {
     const name = NAME_PREFIX + words[1];
     const records = [words, ...aliases.map((alias) => ['FT.ALIASADD', alias, words[1]])];

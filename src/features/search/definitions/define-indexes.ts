@@ -1,10 +1,10 @@
 /**
- * The commands that change definitions. They run under all latches and are recorded in all journals as one transaction;
- * a replay uses the records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it
- * replaces and never refuses.
+ * The commands that change index definitions. They run under all latches and are written to all journals as one
+ * transaction; replay applies only the records of shard 0. During replay the object to create may already exist (DEBUG
+ * RELOAD), so a record replaces it instead of failing.
  *
- * A record may have an option that Skein lacks. Its definition is kept all the same, and the queries of that index say
- * why they fail. So nothing is lost, and the keys go on arriving.
+ * A record may contain an option that Skein does not support. Its definition is stored anyway, and queries on that
+ * index fail with the reason. The definition is therefore not lost, and replication of the keys continues.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
@@ -23,7 +23,7 @@ import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
 import { ownWords } from './redis-records.ts';
 import { IndexDefinition, usableDefinition } from './schema.ts';
 
-/** Each thread keeps all definitions in its heap. */
+/** These limits exist because every thread keeps all definitions on its heap. */
 const MAX_INDEXES = 1000;
 const MAX_ALIASES = 64;
 const MAX_NAME_BYTES = 1024;
@@ -32,10 +32,13 @@ const MAX_CATALOG_BYTES = 8 * 2 ** 20;
 const NO_ROOM = 'OOM there is no room for the definition of the index';
 const UNKNOWN_INDEX = 'Unknown index name';
 
-/** Changes the catalog, and returns the record of that, or null if nothing has changed. */
+/** Changes the catalog. Returns the command to journal, or null if nothing changed. */
 type Change = (ctx: CommandContext, catalog: Catalog, texts: string[]) => readonly string[] | null;
 
-/** A data set can bring an index into a cluster, so it must be possible to drop it there. */
+/**
+ * Wraps `change` in a command handler that journals its result in all shards. `worksInCluster` allows the command in
+ * cluster mode: a loaded data set can contain an index, and it must be possible to drop it there.
+ */
 function changing(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
@@ -52,12 +55,15 @@ function changing(change: Change, worksInCluster = false): DataHandler {
   });
 }
 
-/** Records, and the server's own commands, need no rights. */
+/** Checks the client's ACL permissions for an index. Replayed records and internal commands are exempt. */
 function checkClient(ctx: CommandContext, entry: { index: Pick<IndexDefinition, 'prefixes'> } | undefined): void {
   if (!ctx.isRecord && ctx.session !== null && entry !== undefined) checkRights(ctx.session, ctx.args, entry.index);
 }
 
-/** Works like `checkClient` for an index by its name. A definition that cannot be used may have any prefix. */
+/**
+ * Like `checkClient`, for an index given by name. An unusable definition has unknown prefixes, so it requires access to
+ * all keys.
+ */
 function checkClientOf(ctx: CommandContext, catalog: Catalog, name: string | undefined): void {
   if (name !== undefined) checkClient(ctx, catalog.entries.get(name) ?? { index: { prefixes: [''] } });
 }
@@ -68,7 +74,10 @@ function existing(catalog: Catalog, name: string): CatalogEntry {
   return entry;
 }
 
-/** Checks the limits for a client's new name and words. */
+/**
+ * Throws SearchError if a new name or definition exceeds the size limits, or if the catalog is full. Replayed records
+ * are exempt.
+ */
 function checkSize(ctx: CommandContext, name: string, words: readonly string[]): void {
   if (ctx.isRecord) return;
   if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
@@ -78,8 +87,8 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
 }
 
 /**
- * Checks that each thread can keep a client's new definitions. They add `bytes` to its heap, now and after each
- * restart.
+ * Throws SearchError if adding `bytes` would exceed the heap limit for definitions, which every thread keeps parsed,
+ * also after each restart. Replayed records are exempt.
  */
 function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
   if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
@@ -93,7 +102,8 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   if (!ctx.isRecord && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
   const memory = ctx.spaces[CURSOR_SHARD].index;
   if (memory !== null) freeEndedCursors(memory, catalog);
-  // The server's own commands restore a snapshot, which may have a definition that came as a record.
+  // Store the definition without validation for a replayed record, and for an unusable definition that an internal
+  // command restores from a snapshot (it originally arrived as a record).
   if (ctx.isRecord || (ctx.session === null && usableDefinition(words) === null)) {
     catalog.put(words, []);
     return words;
@@ -104,7 +114,7 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   checkHeap(ctx, catalog, index.heapBytes);
   const create = (): void => catalog.put(words, []);
   if (index.skipsAt.size > 0) {
-    // The server's own commands restore a snapshot, and then no changed keys wait.
+    // An internal command (no session) is restoring a snapshot, so there are no queued keys to drain.
     if (ctx.session !== null) resultOfSteps(ctx, () => createSteps(ctx));
     createEmpty(ctx, words[1], create);
   } else create();
@@ -112,15 +122,18 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
 });
 
 /**
- * An index that skips the keys so far must not get those whose changes still wait. Most of them are read here, outside
- * of the last step.
+ * Drains the queues of changed keys before FT.CREATE runs, because a SKIPINITIALSCAN index must not pick up keys
+ * written before its creation. Doing this in steps leaves little for the final step, which holds all latches.
  */
 export function* createSteps(ctx: CommandContext): Steps<true> {
   yield* takeChangedKeys(ctx);
   return true;
 }
 
-/** Applies a record of FT.ALTER after which the index cannot be used, and returns it. Returns null for any other. */
+/**
+ * Applies an FT.ALTER record that results in an unusable definition, and returns the command to journal. Returns null,
+ * changing nothing, if the result is usable or the index does not exist.
+ */
 function alterUnusable(catalog: Catalog, texts: readonly string[]): string[] | null {
   const name = catalog.nameOf(texts[1]);
   if (name === undefined) return null;
@@ -141,7 +154,8 @@ export const ftAlter = changing((ctx, catalog, texts) => {
   if (!rest.takes('SCHEMA') || !rest.takes('ADD')) throw new SearchError('ALTER must be followed by SCHEMA ADD');
   const words = [...index.words, ...texts.slice(4)];
   checkSize(ctx, index.name, words);
-  // The new words must be fields by themselves, and not further options of the last field.
+  // Parse the new arguments on their own to verify that they define new fields, rather than extending the options of
+  // the last existing field.
   const added = new IndexDefinition(['FT.CREATE', '', 'SCHEMA', ...texts.slice(4)]).fields.length;
   const altered = new IndexDefinition(words);
   checkHeap(ctx, catalog, altered.heapBytes - index.heapBytes);
@@ -155,7 +169,7 @@ function deletesDocuments(args: Args): boolean {
   return args.count === 3 && args.equalsIgnoreCase(2, 'dd');
 }
 
-/** Deletes the documents for DD. Returns the error, or null. */
+/** The steps of FT.DROPINDEX: deletes the documents if DD is given. Returns an error message, or null on success. */
 export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null> {
   try {
     if (deletesDocuments(args)) yield* deleteDocuments(ctx, args);
@@ -174,10 +188,10 @@ export const ftDropindex = changing((ctx, catalog, texts) => {
   if (name === undefined && ctx.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
   checkClientOf(ctx, catalog, name);
-  // The deletions have records of their own.
+  // A replayed record skips DD, because each deletion was journaled as a separate DEL.
   const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
-    // In a batch, some keys may be deleted. Their records stand for the command.
+    // Inside EXEC or a script, some keys may already be deleted. Journal their DEL records instead of this command.
     ctx.hasExplicitEffects = true;
     throw new SearchError(error);
   }
@@ -198,7 +212,8 @@ function removeAlias(catalog: Catalog, alias: string): boolean {
 
 function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string[]): string[] {
   const entry = catalog.stored(name);
-  // The index was in a snapshot of Redis. The alias must not stay with the one that it has left.
+  // The target index is missing because it was skipped in a Redis snapshot. Remove the alias, so that it does not keep
+  // pointing at its previous index.
   if (entry === undefined && ctx.redisVersion > 0 && removeAlias(catalog, alias)) return ['FT.ALIASDEL', alias];
   if (entry === undefined) throw new SearchError(`${UNKNOWN_INDEX} (or name is an alias itself)`);
   for (const one of [name, catalog.ownerOf(alias)]) checkClientOf(ctx, catalog, one);
@@ -227,7 +242,7 @@ export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
 });
 
 export function ftList(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  // The names need no right to a key, but that to their database.
+  // Listing names requires access to database 0, but no key permissions.
   checkClient(ctx, { index: { prefixes: [] } });
   const catalog = catalogOf(ctx.scripting!.store);
   const names = [...catalog.entries.keys(), ...catalog.errors.keys()].sort();
@@ -236,7 +251,7 @@ export function ftList(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   for (const name of names) reply.bulkText(name);
 }
 
-/** Replies with the commands that create each index and its aliases. Equal indexes get equal commands. */
+/** Replies with the commands that recreate each index and its aliases. Identical indexes produce identical commands. */
 function listWithCode(ctx: CommandContext, catalog: Catalog, names: readonly string[], reply: ReplyWriter): void {
   if (ctx.args.count > 2 || !ctx.args.equalsIgnoreCase(1, 'withcode')) throw new SearchError(ERR.SYNTAX);
   for (const name of names) checkClientOf(ctx, catalog, name);
@@ -244,7 +259,8 @@ function listWithCode(ctx: CommandContext, catalog: Catalog, names: readonly str
   for (const name of names) {
     const { words, aliases } = catalog.stored(name)!;
     reply.array(1 + aliases.length);
-    // A copy that skipped its keys would lack the documents that this index has got since.
+    // Omit SKIPINITIALSCAN: a copy created with it would lack the documents that this index has gained since its
+    // creation.
     reply.bulkTexts(words.filter((_, at) => !catalog.entries.get(name)?.index.skipsAt.has(at)));
     for (const alias of aliases.toSorted()) reply.bulkTexts(['FT.ALIASADD', alias, name]);
   }

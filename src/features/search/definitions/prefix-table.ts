@@ -1,17 +1,21 @@
 /**
- * Finds the indexes that have a key, in a time that does not grow with the number of the others. All texts are latin1.
+ * Finds the indexes whose prefixes match a key, by binary search rather than by testing every index. All strings are
+ * latin1.
  */
 
 interface Prefix<Owner> {
   readonly text: string;
   readonly owners: Owner[];
-  /** The longest other prefix with which this one begins. */
+  /** The longest other entry that is a prefix of this one, or null. */
   readonly parent: Prefix<Owner> | null;
 }
 
 /** An immutable table of owners by their prefixes. The empty prefix matches every key. */
 export class PrefixTable<Owner> {
-  /** The prefixes that begin with no other one, in ascending order. A key that has any prefix has one of these. */
+  /**
+   * The minimal prefixes (those with no `parent`), in ascending order. A key that matches any prefix matches one of
+   * these.
+   */
   readonly shortest: readonly Buffer[];
   private readonly sorted: Prefix<Owner>[] = [];
 
@@ -26,9 +30,10 @@ export class PrefixTable<Owner> {
     this.shortest = this.sorted.filter(({ parent }) => parent === null).map(({ text }) => Buffer.from(text, 'latin1'));
   }
 
-  /** Returns the owners of the prefixes of the key buf[start, end), each once. */
+  /** Returns, without duplicates, the owners that have a prefix of the key buf[start, end). */
   ownersOf(buf: Buffer, start: number, end: number): Owner[] {
-    // Each prefix of the key is also one of the last text that does not sort behind the key.
+    // Find the last entry that sorts at or before the key. Every prefix that matches the key is that entry or one of
+    // its ancestors.
     let last: Prefix<Owner> | null = null;
     let lastCommon = 0;
     for (let low = 0, high = this.sorted.length; low < high; ) {
@@ -50,7 +55,7 @@ export class PrefixTable<Owner> {
   }
 }
 
-/** Leaves out the prefixes that begin with another one. */
+/** Returns the prefixes in sorted order, without those that are redundant because they start with another prefix. */
 function withoutLonger(prefixes: readonly string[]): string[] {
   const kept: string[] = [];
   for (const text of prefixes.toSorted()) if (kept.length === 0 || !text.startsWith(kept.at(-1)!)) kept.push(text);

@@ -1,13 +1,16 @@
 /**
- * The records by which Redis changes indexes. They have other names than the commands of its clients, and do nothing if
- * their change has been made already. Skein cannot read the indexes in a snapshot of Redis, so a record may also be
- * about an index that was left out.
+ * Translates the commands with which Redis propagates index changes. Their names differ from the client commands, and
+ * they are idempotent. Skein cannot read the indexes in a Redis snapshot, so a record may also refer to an index that
+ * was skipped.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Catalog } from './catalog.ts';
 import { usableDefinition } from './schema.ts';
 
-/** Redis Stack writes these names as they are. Redis 8 puts `_` before them, and before those of the commands. */
+/**
+ * The internal names that Redis Stack propagates for each command. Redis 8 prefixes both these names and the public
+ * command names with `_`.
+ */
 const CONDITIONAL_NAMES: Readonly<Record<string, readonly string[]>> = {
   'ft.create': ['ft._createifnx'],
   'ft.alter': ['ft._alterifnx'],
@@ -17,15 +20,15 @@ const CONDITIONAL_NAMES: Readonly<Record<string, readonly string[]>> = {
   'ft.aliasdel': ['ft._aliasdelifx'],
 };
 
-/** Returns the further names under which Redis records a command. */
+/** Returns the alternative names under which Redis propagates `command`. */
 export function redisNamesOf(command: string): string[] {
   const names = CONDITIONAL_NAMES[command] ?? [];
   return [...names, ...[command, ...names].map((name) => `_${name}`)];
 }
 
 /**
- * Returns the words for Skein's handler, or null if a record of Redis has nothing to do here. The words of any other
- * command stay as they are.
+ * Translates a record from Redis into arguments for Skein's handler, or returns null if the record must be ignored. The
+ * arguments of any other command are returned unchanged.
  */
 export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[]): string[] | null {
   if (!ctx.isRecord) return words;
@@ -35,12 +38,13 @@ export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[])
   const isAlias = catalog.ownerOf(words[1]) !== undefined;
   switch (recorded ?? (ctx.redisVersion > 0 ? name : '')) {
     case 'ft.create':
-      // A plain one may come from a promoted Skein, whose stream still has the version of Redis.
+      // Skip only the conditional form. A plain FT.CREATE may come from a promoted Skein replica, whose replication
+      // stream still carries Redis's version.
       return recorded !== undefined && has(words[1]) ? null : words;
     case 'ft.alter':
       return alteration(catalog, words);
     case 'ft.dropindex':
-      // The options say what happens to the documents, whose deletions have records of their own.
+      // Drop the options: they only control deletion of the documents, and those deletions arrive as separate records.
       return has(words[1]) || isAlias ? words.slice(0, 2) : null;
     case 'ft.aliasadd':
       return has(words[2]) && !isAlias ? words : null;
@@ -56,7 +60,7 @@ export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[])
 function alteration(catalog: Catalog, all: string[]): string[] | null {
   const name = catalog.nameOf(all[1]);
   if (name === undefined) return null;
-  // A replica of Redis, too, indexes all keys at its next full synchronization.
+  // Ignore SKIPINITIALSCAN. A Redis replica also indexes all keys at its next full synchronization.
   const words = all[2].toUpperCase() === 'SKIPINITIALSCAN' ? all.toSpliced(2, 1) : all;
   const index = catalog.entries.get(name)?.index;
   const added = usableDefinition(['FT.CREATE', '', 'SCHEMA', ...words.slice(4)]);

@@ -1,4 +1,4 @@
-/** The definition of an index, and how it is read from the arguments of FT.CREATE. All texts are latin1. */
+/** Index definitions, and their parser for the arguments of FT.CREATE. All strings are latin1. */
 import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
@@ -12,7 +12,7 @@ import { numberOf, Words } from '../words.ts';
 
 export const MAX_FIELDS = 1024;
 const MAX_PREFIXES = 128;
-/** All vectors of a document are read at once, under the latch. */
+/** The total DIM of a schema is limited because all vectors of a document are read in one step, under the latch. */
 const MAX_TOTAL_DIMENSIONS = 4 * MAX_DIMENSIONS;
 const HEAP_BYTES_PER_WORD = 96;
 const HEAP_BYTES_PER_FIELD = 384;
@@ -24,7 +24,7 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
     ' ',
   ),
 );
-/** These options of FT.CREATE would change results. */
+/** Unsupported options of FT.CREATE. They are rejected rather than ignored, because they would change query results. */
 const MISSING_OPTIONS = [
   'FILTER',
   'LANGUAGE_FIELD',
@@ -34,12 +34,15 @@ const MISSING_OPTIONS = [
   'NOFREQS',
   'NOOFFSETS',
 ];
-/** These attributes tune an allocation of Redis. */
+/** Vector attributes that only tune memory allocation in Redis. They are accepted and ignored. */
 const VECTOR_HINTS = ['INITIAL_CAP', 'BLOCK_SIZE'];
 /** The attributes of HNSW, with their defaults. */
 const GRAPH_ATTRIBUTES = { M: 16, EF_CONSTRUCTION: 200, EF_RUNTIME: 10, EPSILON: 0.01 };
 
-/** `effort` of the graph is EF_CONSTRUCTION. `searchEffort` is EF_RUNTIME, and `margin` is EPSILON. */
+/**
+ * The HNSW attributes of a vector field: `m` is M, `efConstruction` is EF_CONSTRUCTION, `efRuntime` is EF_RUNTIME, and
+ * `epsilon` is EPSILON.
+ */
 export interface HnswOptions extends GraphOptions {
   readonly searchEffort: number;
   readonly margin: number;
@@ -50,25 +53,25 @@ export interface VectorOptions {
   readonly numberType: NumberType;
   readonly dimensions: number;
   readonly metric: Metric;
-  /** It is null for FLAT. */
+  /** The HNSW options, or null for a FLAT index. */
   readonly graph: HnswOptions | null;
 }
 
 /** One field of a schema. Its options have their defaults until the parser sets them. */
 export class Field {
-  /** Its position in the schema. */
+  /** The field's position in the schema. */
   readonly number: number;
-  /** The field of the hash, or the JSON path. */
+  /** The hash field name or JSONPath from which the value is read. */
   readonly path: string;
   /** The name in queries. */
   readonly name: string;
   readonly type: FieldType;
   jsonPath: Path | null = null;
   weight = 1;
-  /** The character between tags. It is empty if a string is one tag. */
+  /** The tag separator character. Empty if each string is a single tag. */
   separator = '';
   vector: VectorOptions | null = null;
-  /** The options without a value, in capitals, such as NOSTEM and SORTABLE. */
+  /** The options that take no value, in upper case, such as NOSTEM and SORTABLE. */
   readonly flags = new Set<string>();
 
   constructor(number: number, path: string, name: string, type: FieldType) {
@@ -82,49 +85,49 @@ export class Field {
     return this.flags.has('SORTABLE');
   }
 
-  /** True if it is sorted and grouped in lower case. */
+  /** True if the field's values are lower-cased for sorting and grouping. */
   get isNormalized(): boolean {
     const keepsCase = this.jsonPath !== null || this.flags.has('UNF') || this.flags.has('CASESENSITIVE');
     return this.isSortable && !keepsCase && (this.type === 'TEXT' || this.type === 'TAG');
   }
 
-  /** True if the index has its values. It has those of a sortable number also with NOINDEX, to sort by them. */
+  /** True if the index stores the field's values. A SORTABLE NUMERIC field is stored even with NOINDEX, for sorting. */
   get isKept(): boolean {
     return !this.flags.has('NOINDEX') || (this.type === 'NUMERIC' && this.isSortable);
   }
 
   /**
-   * True if its path can have several matches. Such a vector field has no rows, because a row stands for a document:
-   * a query computes the true distances of all its candidates.
+   * True if the field's JSONPath can match several values. Such a vector field has no vector rows, because a row
+   * represents exactly one document; a query computes exact distances for all its candidates instead.
    */
   get hasSeveralMatches(): boolean {
     return this.jsonPath !== null && !this.jsonPath.segments.every(isSingular);
   }
 }
 
-/** A parsed FT.CREATE, whose `words` begin with the name of the command. It keeps that array. */
+/** A parsed FT.CREATE command. `words` starts with the command name, and is retained without copying. */
 export class IndexDefinition {
   readonly name: string;
-  /** The words of the FT.CREATE that makes this index, with the fields of FT.ALTER. */
+  /** The FT.CREATE command that recreates this index, including the fields added by FT.ALTER. */
   readonly words: readonly string[];
   readonly fields: Field[] = [];
   isJson = false;
   prefixes: readonly string[] = [''];
   stopWords = DEFAULT_STOP_WORDS;
   language = ENGLISH;
-  /** False with NOHL, which refuses HIGHLIGHT and SUMMARIZE. */
+  /** False if the index was created with NOHL, which disables HIGHLIGHT and SUMMARIZE. */
   allowsMarks = true;
-  /** The score of each document, by which that of a hit is multiplied. */
+  /** The default document score (SCORE), by which the score of each hit is multiplied. */
   score = 1;
-  /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
+  /** The idle time after which a TEMPORARY index is dropped, or 0 for a permanent index. */
   temporarySeconds = 0;
-  /** About what it takes of the heap, with its words. */
+  /** The estimated heap usage of this definition, including `words`. */
   readonly heapBytes: number;
   /** The positions of the option SKIPINITIALSCAN in `words`. */
   readonly skipsAt = new Set<number>();
   private readonly byName = new Map<string, Field>();
 
-  /** Throws SearchError if the words are wrong. */
+  /** Throws SearchError if the arguments are invalid or unsupported. */
   constructor(words: readonly string[]) {
     this.name = words[1];
     this.words = words;
@@ -186,7 +189,7 @@ export class IndexDefinition {
   }
 }
 
-/** Returns the definition, or null if its words are wrong or have an option that Skein lacks. */
+/** Parses a definition. Returns null if the arguments are invalid or contain an option that Skein does not support. */
 export function usableDefinition(words: readonly string[]): IndexDefinition | null {
   try {
     return new IndexDefinition(words);
@@ -204,7 +207,7 @@ const FLAGS: Readonly<Record<FieldType, readonly string[]>> = {
   VECTOR: ['INDEXMISSING'],
 };
 
-/** Returns false if the next word is no option of this field. */
+/** Consumes one option of `field`. Returns false if the next argument is not an option of this field type. */
 function readFieldOption(field: Field, words: Words): boolean {
   const flag = FLAGS[field.type].find((one) => words.takes(one));
   if (flag !== undefined) field.flags.add(flag);
@@ -255,7 +258,10 @@ function readVectorOptions(words: Words): VectorOptions {
   return { algorithm, numberType, dimensions, metric, graph: algorithm === 'HNSW' ? graph : null };
 }
 
-/** A path that a command keeps needs its `budget`. Throws SearchError if the path is wrong. */
+/**
+ * Parses a JSONPath. Pass the `budget` of a command that retains the path, or null for a schema's path. Throws
+ * SearchError if the path is invalid.
+ */
 export function jsonPathOf(path: string, budget: Budget | null): Path {
   // As in Redis, search reads `$a` as `$.a`, while the JSON commands read it as the legacy path of a member "$a".
   const buf = Buffer.from(path.replace(/^\$(?=[^.[\s])/, '$$.'), 'latin1');
@@ -266,11 +272,15 @@ export function jsonPathOf(path: string, budget: Budget | null): Path {
   }
 }
 
-/** Returns UTF-8 bytes in lower case. Of bytes that are not UTF-8 only the ASCII letters change. */
+/**
+ * Lower-cases UTF-8 text that is given as a latin1 string. If the bytes are not valid UTF-8, only ASCII letters are
+ * converted.
+ */
 export function lowerCase(text: string): string {
   if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
   const bytes = Buffer.from(text, 'latin1');
   if (!isUtf8(bytes)) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-  // A sigma gets its final form at the end of a text, so a prefix in lower case would not begin its word.
+  // Map the final sigma (ς) to σ. `toLowerCase` produces it at the end of a string, so a lower-cased prefix would
+  // otherwise not match its word.
   return Buffer.from(bytes.toString().toLowerCase().replaceAll('ς', 'σ')).toString('latin1');
 }

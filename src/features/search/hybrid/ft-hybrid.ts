@@ -1,4 +1,7 @@
-/** FT.HYBRID: runs a search for words and one for a vector, merges their best hits, and aggregates these. */
+/**
+ * FT.HYBRID: runs a text search and a vector search, fuses their top hits, and runs the result through an aggregation
+ * pipeline.
+ */
 import type { Budget } from '../../../engine/api/budget.ts';
 import { BestItems } from '../../vectors/best-items.ts';
 import { rowMaker } from '../aggregate/ft-aggregate.ts';
@@ -19,7 +22,7 @@ const LACKING = ['__combined_score', 'vector_distance'];
 const MERGED_BYTES = 160;
 const WORK_PER_HIT = 256;
 
-/** A document that one of the searches has found, or both. */
+/** A document found by one or both searches, with its combined score and its score from each search. */
 interface Merged {
   readonly hit: RankedHit;
   combined: number;
@@ -27,7 +30,10 @@ interface Merged {
   vector?: number;
 }
 
-/** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
+/**
+ * Runs FT.HYBRID in steps, parsing from the argument after the index name. Throws SearchError on invalid arguments or
+ * on timeout.
+ */
 export function* ftHybrid(call: SearchCall): Steps {
   const { index, budget, reply } = call;
   const beganMs = call.uptimeMs();
@@ -69,7 +75,7 @@ export function* ftHybrid(call: SearchCall): Steps {
   yield* replyRows(call, encoder, pipeline.total, beganMs);
 }
 
-/** Returns the documents of both searches, the best last, and their hits, the best first. */
+/** Runs both searches and fuses them. Returns the merged documents worst first, and their hits best first. */
 function* searchBoth(
   call: SearchCall,
   request: HybridRequest,
@@ -84,7 +90,10 @@ function* searchBoth(
   return { merged, hits: merged.map(({ hit }) => hit).reverse() };
 }
 
-/** Adds what the command does without LOAD and LIMIT. Returns true if the rows of the reply have `__score`. */
+/**
+ * Adds the default LOAD (the key) and the default LIMIT if the request has none. Returns true if the reply's rows
+ * include `__score`.
+ */
 function completeRequest({ aggregation: { loads, loadsAll, steps }, names }: HybridRequest): boolean {
   const hasLoad = loadsAll || loads.size > 0;
   if (!hasLoad) loads.set(KEY_FIELD, KEY_FIELD);
@@ -95,7 +104,10 @@ function completeRequest({ aggregation: { loads, loadsAll, steps }, names }: Hyb
   return isNamed || (!hasLoad && names.combined === undefined);
 }
 
-/** Returns the documents of both lists, the best last. A document in both has the fields that the first has read. */
+/**
+ * Fuses both rankings with reciprocal rank fusion or a linear combination, and returns the documents worst first. A
+ * document in both lists keeps the fields loaded by the text search.
+ */
 function* merge(
   { combination, vectorQuery }: HybridRequest,
   byText: readonly RankedHit[],
@@ -132,7 +144,10 @@ function* merge(
   return worstFirst;
 }
 
-/** Empties `worstFirst`. A row lacks the score of a search that has not found its document. */
+/**
+ * Drains `worstFirst` and yields its documents as rows, best first. A row omits the score of a search that did not find
+ * its document.
+ */
 function* rowsOf(call: SearchCall, { aggregation, names }: HybridRequest, worstFirst: Merged[]): Iterable<Row> {
   const toRow = rowMaker(call, aggregation, []);
   const scores = new Map<string, keyof typeof names>([[SCORE_PROPERTY, 'combined']]);

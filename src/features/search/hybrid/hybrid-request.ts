@@ -1,4 +1,4 @@
-/** Reads the arguments of FT.HYBRID: its two searches, how they are combined, and the steps of an aggregation. */
+/** Parses the arguments of FT.HYBRID: its two subqueries, the fusion method (COMBINE), and the aggregation steps. */
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
 import { AggregateRequest } from '../aggregate/plan.ts';
 import { KEY_FIELD } from '../query/load-fields.ts';
@@ -18,10 +18,12 @@ const POLICIES = { ADHOC: 'adhoc_bf', ADHOC_BF: 'adhoc_bf', BATCHES: 'batches' }
 
 export type Combination =
   | { readonly method: 'RRF'; readonly constant: number }
-  /** The weights are those of the score of the text, and of the similarity. */
+  /** `weights` are ALPHA, for the text score, and BETA, for the vector similarity. */
   | { readonly method: 'LINEAR'; readonly weights: readonly [number, number] };
 
-/** The options behind the searches. Unlike the other commands, FT.HYBRID has always had dialect 2. */
+/**
+ * The query options that follow the two subqueries. Unlike the other commands, FT.HYBRID always defaults to dialect 2.
+ */
 class HybridOptions extends QueryOptions {
   override dialect = 2;
   skipsSorting = false;
@@ -34,23 +36,26 @@ class HybridOptions extends QueryOptions {
   }
 }
 
-/** The parsed arguments. The constructor takes all remaining words of the call, and throws SearchError. */
+/**
+ * The parsed arguments of FT.HYBRID. The constructor consumes all remaining arguments, and throws SearchError if they
+ * are invalid.
+ */
 export class HybridRequest {
   readonly options: HybridOptions;
   readonly aggregation: AggregateRequest;
   readonly textQuery: Query;
-  /** Its only distance orders its hits. */
+  /** The VSIM subquery. It yields exactly one distance, by which its hits are ranked. */
   readonly vectorQuery: Query;
-  /** Each search gives at most this many hits. */
+  /** WINDOW: the maximum number of hits that each subquery contributes to the fusion. */
   window = DEFAULT_WINDOW;
   combination: Combination = { method: 'RRF', constant: DEFAULT_RANK_CONSTANT };
   /** The names that YIELD_SCORE_AS gives to the scores. */
   readonly names: { text?: string; vector?: string; combined?: string } = {};
   private readonly call: SearchCall;
   private nearest = DEFAULT_NEAREST;
-  /** It is null for KNN. */
+  /** The RADIUS of a RANGE search, or null for KNN. */
   private radius: number | null = null;
-  /** The attributes of the vector query, by their names in the syntax of queries. */
+  /** The runtime attributes of the vector query, keyed by their names in the query syntax, such as `ef_runtime`. */
   private readonly hints = new Map<string, string | number>();
   private filter: string | null = null;
 
@@ -93,7 +98,8 @@ export class HybridRequest {
       if (list.takes(required)) size = method === 'KNN' ? list.count('K') : finite(list, 'RADIUS', 0);
       else if (method === 'KNN' && list.takes('EF_RUNTIME')) this.hints.set('ef_runtime', list.count('EF_RUNTIME'));
       else if (method === 'RANGE' && list.takes('EPSILON')) this.hints.set('epsilon', finite(list, 'EPSILON', 0));
-      // It lets the nodes of a cluster send fewer than K hits each. One node has to find all of them.
+      // Validated and ignored. SHARD_K_RATIO lets each cluster node return fewer than K hits, but a single node must
+      // find all K.
       else if (method === 'KNN' && list.takes('SHARD_K_RATIO')) finite(list, 'SHARD_K_RATIO', Number.MIN_VALUE, 1);
       else if (!this.takeName(list, 'vector')) throw list.unknown();
     }
@@ -102,7 +108,10 @@ export class HybridRequest {
     else this.radius = size;
   }
 
-  /** Redis 8.4 has `FILTER query`. Later versions also have a count, of the query and the options behind it. */
+  /**
+   * Consumes the FILTER clause of VSIM, if it comes next. Redis 8.4 uses `FILTER query`; later versions also accept
+   * `FILTER count query [option …]`.
+   */
   private takeFilter(words: Words): boolean {
     if (this.filter !== null || !words.takes('FILTER')) return false;
     const isCounted = /^\d+$/.test(words.keyword);
@@ -150,14 +159,17 @@ export class HybridRequest {
     return query;
   }
 
-  /** Writes VSIM in the syntax of queries, so that a vector search has the same checks and options everywhere. */
+  /**
+   * Translates the VSIM clause into query syntax and parses it, so that it gets the same validation and options as any
+   * other vector query.
+   */
   private vectorQueryFor(fieldWord: string, vectorWord: string): Query {
     const { index, settings } = this.call;
     const field = index.field(fieldWord.slice(1));
     if (fieldWord[0] !== '@' || !field?.vector)
       throw new SearchError(`Expected @ and a VECTOR field behind VSIM, got \`${shown(fieldWord)}\``);
     let blob = vectorWord[0] === '$' ? this.options.params.get(vectorWord.slice(1)) : vectorWord;
-    // The first clients send the vector itself, and its first byte may be a dollar.
+    // Early client versions send the vector blob inline, and its first byte may happen to be `$`.
     if (vectorWord.length === field.vector.dimensions * NUMBER_BYTES[field.vector.numberType]) blob ??= vectorWord;
     if (blob === undefined) throw new SearchError(`No such parameter \`${shown(vectorWord.slice(1))}\``);
     const options = new HybridOptions(settings);

@@ -1,5 +1,6 @@
 /**
- * Words and doubles in the blocks of an index's arena. Nothing captures that arena, so changes need no announcement.
+ * Access to 32-bit words and doubles in the blocks of an index arena. Snapshots never capture that arena, so writes
+ * need no copy-on-write notification (`willChange`).
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -29,7 +30,7 @@ export class Blocks {
     this.arena.f64[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 1) + index] = value;
   }
 
-  /** Returns the buffer that has the block, from byte `startOf(block)` on. */
+  /** Returns the segment buffer that contains the block. The block starts at byte `startOf(block)`. */
   bufferOf(block: number): Buffer {
     return this.arena.buf[block >>> SEGMENT_SHIFT];
   }
@@ -42,13 +43,14 @@ export class Blocks {
     return (block & OFFSET_MASK) << 4;
   }
 
-  /** Returns the number of words in a block, which may be 0. */
+  /** Returns the capacity of a block in 32-bit words, or 0 for the null handle 0. */
   capacity(block: number): number {
     return block === 0 ? 0 : this.arena.blockBytes(block) >> 2;
   }
 
   /**
-   * Moves the contents of a block, which may be 0, to a new one of `words` words, as far as they fit. The rest is zero.
+   * Reallocates a block (0 means none) to `words` words, truncating or zero-padding its contents. Returns the new
+   * handle.
    */
   resized(block: number, words: number): number {
     const next = this.arena.allocateZeroed(words * 4);

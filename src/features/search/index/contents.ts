@@ -1,4 +1,4 @@
-/** What an index keeps of one document, read from its key. */
+/** Extracts the indexed field values of one document from its key. */
 import { createHash } from 'node:crypto';
 import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -6,37 +6,43 @@ import { numberOf } from '../words.ts';
 import { BadValue, type KeyReader } from './key-reader.ts';
 import { trimmed } from './tokens.ts';
 
-/** The terms of all TEXT fields share a space of the dictionary. Each TAG field has one of its own. */
+/**
+ * The term dictionary is divided into namespaces ("spaces"). All TEXT fields share this one, and each TAG field has its
+ * own.
+ */
 export const TEXT_SPACE = 0;
 export const MISSING_SPACE = 1;
 export const tagSpace = (field: Field): number => 2 + field.number;
-/** A GEO field has the latitude under its number, and right behind it the longitude under this one. */
+/**
+ * A GEO value is stored as two consecutive (field, value) pairs: the latitude under the field's number, then the
+ * longitude under this pseudo field number.
+ */
 export const LONGITUDE = -1;
 
-/** A document with long texts has their digest under this number. */
+/** The pseudo field number under which a document with long texts stores their digest. */
 export const DIGEST = -2;
 const MIN_DIGESTED_BYTES = 2048;
 
-/** The texts of one field, which are split into terms when they are indexed. */
+/** The string values of one field, which are tokenized when the document is indexed. */
 export interface FieldTexts {
   readonly space: number;
   readonly field: Field;
   readonly texts: readonly string[];
 }
 
-/** The constructor reads all indexed fields of the reader's key, so it needs the shard's latch. */
+/** The indexed values of one document. The constructor reads them from the key, so it requires the shard's latch. */
 export class Contents {
   readonly texts: FieldTexts[] = [];
-  /** Pairs of a field's number and a value. */
+  /** The numeric values, as a flat list of (field number, value) pairs. */
   readonly numbers: number[] = [];
   /**
-   * The vectors by the number of their field; several lie one behind the other. They are valid until the next document
-   * is read.
+   * The vectors, keyed by field number. Several vectors of one field are concatenated. Valid only until the next
+   * document is read.
    */
   readonly vectors = new Map<number, Float64Array>();
-  /** It is NaN without one, and so equals no other. */
+  /** The digest of the texts, or NaN if there is none, so that it never equals another digest. */
   digest = Number.NaN;
-  /** The bytes of `texts`, with one more for each of them. */
+  /** The total length of `texts`, plus one byte per string. */
   textBytes = 0;
   private dimensions = 0;
 
@@ -52,8 +58,8 @@ export class Contents {
   }
 
   /**
-   * Adds the digest of long texts to the numbers, so that a change of other fields need not split them again. `salt`
-   * must be secret.
+   * Computes a digest of long texts and appends it to `numbers`, so that an update of other fields can skip
+   * tokenization. `salt` must be unknown to clients.
    */
   addDigest(salt: number): void {
     if (this.textBytes < MIN_DIGESTED_BYTES) return;
@@ -104,5 +110,5 @@ export class Contents {
   }
 }
 
-/** The vectors of the document that was read last. */
+/** A reused buffer that contains the vectors of the most recently read document. */
 let vectorNumbers = new Float64Array(0);

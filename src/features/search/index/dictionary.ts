@@ -1,9 +1,9 @@
 /**
- * The terms of one part: words, tags, and marks for missing fields. A term is a handle that stays the same while a
- * document has the term.
+ * The term dictionary of one partition. Its terms are words, tags, and markers for missing fields. A term is identified
+ * by its block handle, which is stable as long as any document contains the term.
  *
- *   root   | hash table | tree in the order of the bytes | tree of the words by the hash of their stem |
- *   term   | hash | key bytes | postings | hash of the stem, and in its low bits the memory rule plus 1 | key: space in two bytes, then the text |
+ *   root   | hash table | tree of all terms in byte order | tree of the words by the hash of their stem |
+ *   term   | hash | key bytes | postings | hash of the stem, with the memory rule plus 1 in the low bits | key: 2-byte space, then the text |
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
@@ -23,20 +23,23 @@ const TERM = { hash: 0, keyBytes: 1, postings: 2, stemHash: 3 } as const;
 const KEY_AT = 16;
 const SPACE_BYTES = 2;
 const RULE_MASK = 31;
-/** The number by which the tree is ordered has this many bytes of the key. */
+/** The number of leading key bytes that form the numeric sort key in the ordered tree. */
 const ORDER_BYTES = 6;
 
-/** All dictionaries of a thread use it for the keys that fit. */
+/** A scratch buffer for lookup keys, shared by all dictionaries of a thread. Longer keys get their own buffer. */
 const SHORT_KEY = Buffer.allocUnsafeSlow(4096);
 
-/** Works on any dictionary of one arena, named by its root, under the shard's latch. Texts are latin1. */
+/**
+ * Operations on the term dictionaries in one arena, each identified by its root block. The caller must hold the shard's
+ * latch. Strings are latin1.
+ */
 export class Dictionary extends Blocks {
   readonly postings: Postings;
   private readonly hasher: HalfSipHash;
   private readonly table: HashTable;
   private readonly ordered: OrderedTree;
   private readonly stems: OrderedTree;
-  /** The key that is looked for is key[0, keyBytes). */
+  /** The current lookup key is key[0, keyBytes). */
   private key = SHORT_KEY;
   private keyBytes = 0;
   private probedTerm = 0;
@@ -72,8 +75,8 @@ export class Dictionary extends Blocks {
   }
 
   /**
-   * Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a
-   * document, or be dropped.
+   * Inserts a term that is not yet in the dictionary, tagged with a memory rule (-1 for none). Returns its handle, or 0
+   * if memory is exhausted. The caller must then add a posting to the term or `drop` it.
    */
   add(root: number, space: number, text: string, rule: number, language: Language): number {
     const { arena, ordered, stems, table } = this;
@@ -109,7 +112,7 @@ export class Dictionary extends Blocks {
     this.setWord(term, TERM.stemHash, this.word(term, TERM.stemHash) & ~RULE_MASK);
   }
 
-  /** The term must have no document. */
+  /** Removes a term from the dictionary and frees it. Its posting list must be empty. */
   drop(root: number, term: number): void {
     this.setKey(this.spaceOf(term), this.textOf(term));
     this.table.remove(this.word(root, ROOT.table), this.word(term, TERM.hash), term);
@@ -128,7 +131,7 @@ export class Dictionary extends Blocks {
     this.setWord(term, TERM.postings, set);
   }
 
-  /** Returns the number of documents that have the term. */
+  /** Returns the document frequency: the number of documents that contain the term. */
   documentsOf(term: number): number {
     return this.postings.count(this.postingsOf(term));
   }
@@ -142,7 +145,7 @@ export class Dictionary extends Blocks {
     return this.bufferOf(term).toString('latin1', start + SPACE_BYTES, start + this.word(term, TERM.keyBytes));
   }
 
-  /** Returns the words that have this stem, in the language with which they were added. */
+  /** Returns the terms whose stem is `stem`. `language` must be the one with which the terms were added. */
   withStem(root: number, stem: string, language: Language): number[] {
     const { stems } = this;
     const hash = this.hashOfText(stem);
@@ -157,10 +160,7 @@ export class Dictionary extends Blocks {
     return terms;
   }
 
-  /**
-   * Returns up to `max` terms of a space that begin with `prefix`, in the order of their bytes, from the text `first`
-   * on.
-   */
+  /** Returns up to `max` terms of a space that start with `prefix`, in byte order, beginning at `first` (inclusive). */
   withPrefix(root: number, space: number, prefix: string, max: number, first = prefix): number[] {
     const { ordered } = this;
     const terms: number[] = [];
@@ -176,8 +176,8 @@ export class Dictionary extends Blocks {
   }
 
   /**
-   * Frees a dictionary that is no longer used, about `budget` buckets or leaves at a time. Returns false when the root
-   * is freed, too.
+   * Incrementally frees an unused dictionary, about `budget` buckets or leaves per call. Returns false once everything,
+   * including the root, is freed.
    */
   releaseStep(root: number, budget: number): boolean {
     const releaseTerm = (term: number): void => {
@@ -214,7 +214,7 @@ export class Dictionary extends Blocks {
     return order;
   }
 
-  /** Compares the first `bytes` bytes of a term's key with the key that is looked for. */
+  /** Compares the first `bytes` bytes of a term's key with the current lookup key. */
   private compareWithKey(term: number, bytes: number): number {
     const buf = this.bufferOf(term);
     const start = this.startOf(term) + KEY_AT;

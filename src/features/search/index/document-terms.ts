@@ -1,4 +1,4 @@
-/** Splits the texts of one document into terms, and finds or creates these in the dictionary of a part. */
+/** Tokenizes the texts of one document, and looks up or creates each term in a partition's dictionary. */
 import { type Field, lowerCase } from '../definitions/schema.ts';
 import { type FieldTexts, MISSING_SPACE, TEXT_SPACE } from './contents.ts';
 import type { Dictionary } from './dictionary.ts';
@@ -7,19 +7,21 @@ import { PART } from './part-layout.ts';
 import type { TermCounts } from './term-counts.ts';
 import { eachTag, eachWordRange } from './tokens.ts';
 
-/** The work on one document. Its result is in `counts`, and is whole only if `isComplete` is true. */
+/**
+ * The tokenization of one document. The term frequencies are in `counts`, and are valid only if `isComplete` is true.
+ */
 export class DocumentTerms {
   readonly counts: TermCounts;
-  /** The number of words, without stop words. */
+  /** The document length: the number of words, excluding stop words. */
   words = 0;
-  /** False if there was no memory for a term. */
+  /** False if a term could not be added for lack of memory. */
   isComplete = true;
   private readonly dictionary: Dictionary;
   private readonly root: number;
   private readonly part: IndexPart;
   private readonly rule: number;
 
-  /** `rule` is the memory rule of the document's key, or -1. It clears `counts`. */
+  /** Clears `counts`. `rule` is the memory rule of the document's key, or -1 for none. */
   constructor(part: IndexPart, rule: number, counts: TermCounts) {
     this.part = part;
     this.rule = rule;
@@ -30,8 +32,8 @@ export class DocumentTerms {
   }
 
   /**
-   * Yields after about each `stepBytes` bytes. Each term that a step adds to `counts` must get the document, or be
-   * passed to `dropUnused`, before the latch is released.
+   * Tokenizes the texts, yielding about every `stepBytes` bytes. Before releasing the latch, the caller must add the
+   * document to the postings of each term that the step added to `counts`, or call `dropUnused`.
    */
   *split(all: readonly FieldTexts[], stepBytes: number): Generator<void, void, void> {
     let left = stepBytes;
@@ -49,12 +51,12 @@ export class DocumentTerms {
       }
   }
 
-  /** Removes the terms without a document from the dictionary, from position `first` of `counts` on. */
+  /** Removes from the dictionary each term without postings among the entries of `counts` from position `first` on. */
   dropUnused(first: number): void {
     for (const term of new Set(this.counts.terms.subarray(first, this.counts.size))) this.part.dropIfUnused(term);
   }
 
-  /** Adds the terms that begin in text[from, to), and returns the next `from`. */
+  /** Adds the tokens that start in text[from, to), and returns the offset at which to continue. */
   private splitRange(space: number, field: Field, text: string, from: number, to: number): number {
     const addWhole = (whole: string): void => this.add(space, field.number, whole, 0, whole.length);
     if (space === MISSING_SPACE || (space === TEXT_SPACE && text === '' && field.flags.has('INDEXEMPTY'))) {
@@ -69,7 +71,7 @@ export class DocumentTerms {
     const isWord = space === TEXT_SPACE && end > start;
     let term = this.dictionary.find(this.root, space, text, start, end);
     if (term === 0) {
-      // No stop word is in the dictionary, so only the words that are not there need a string.
+      // Stop words are never in the dictionary, so only a failed lookup needs a string for the stop word test.
       const whole = text.slice(start, end);
       if (!this.isComplete || (isWord && this.part.index.stopWords.has(whole))) return;
       term = this.part.addTerm(space, whole, this.rule);

@@ -1,13 +1,14 @@
 /**
- * The block of an indexed document. It has all that a query asks about it, so postings only have to say where to look.
+ * The forward index: one block per indexed document, with the document's terms and numeric values. A query tests
+ * documents against this block, so postings only need to supply candidates.
  *
- *   | hash of the key | key bytes | number | words of its text | Float64: next expiry | terms | numbers | key, padded to 8 bytes |
- *   | for each number, two Float64: field, value | for each term and field, ascending: the term | for each of these, 16 bits: count and field |
- *   | only for JSON, for each field with vectors: field, the handle of a block with their numbers, their count; then -1 |
+ *   | hash of the key | key bytes | doc id | length in words | Float64: next expiry | terms | numbers | key, padded to 8 bytes |
+ *   | for each number, two Float64: field, value | for each (term, field), ascending: the term | for each of these, 16 bits: frequency and field |
+ *   | JSON only, for each field with vectors: field, handle of the block with the vectors, vector count; then -1 |
  *
- * The word `terms` also says how many of the 16 bits the field takes. A count ends at what the others can hold: 4,095
- * with 16 fields, 63 with 1,024. A key that cannot be indexed has a block with the length FAILED, and no terms or
- * numbers.
+ * The `terms` word also stores how many of the 16 bits encode the field. The term frequency saturates at what the
+ * remaining bits can hold: 4,095 with 16 fields, 63 with 1,024. A key that cannot be indexed gets a block with length
+ * FAILED and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { NotedKey } from '../../../storage/keyspace/key-index.ts';
@@ -24,17 +25,17 @@ const VECTOR_WORDS = 3;
 
 export type Key = NotedKey;
 
-/** What is written into a block. */
+/** The contents of a new document block. `number` is the doc id. */
 export interface DocumentParts {
   readonly number: number;
   readonly length: number;
   readonly expiry: number;
   readonly numbers: readonly number[];
-  /** The sorted terms, or a block of the same part whose terms are copied. */
+  /** The sorted term frequencies, or the handle of a document block in the same partition whose terms are copied. */
   readonly terms: TermCounts | number;
   /** The number of fields in the schema. */
   readonly fields: number;
-  /** It has three words for each field with vectors: the field, their block, and their count. */
+  /** Three words for each field with vectors: the field number, the block with the vectors, and the vector count. */
   readonly vectors: readonly number[];
 }
 
@@ -44,7 +45,10 @@ export function documentBytes(key: Key, numberPairs: number, terms: number, vect
   return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + ((terms * 6 + 3) & ~3) + vectorsBytes;
 }
 
-/** Creates and reads these blocks in one arena, under the shard's latch. `doc` is always the handle of a block. */
+/**
+ * Creates and reads document blocks in one arena. The caller must hold the shard's latch. `doc` is always a block
+ * handle, not a doc id.
+ */
 export class Documents extends Blocks {
   create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
     const fieldBits = 32 - Math.clz32(fields - 1);
@@ -92,7 +96,7 @@ export class Documents extends Blocks {
     return this.double(doc, EXPIRY);
   }
 
-  /** The bytes are valid until the document changes. */
+  /** Returns a view of the document's key, which is valid until the document changes. */
   keyOf(doc: number): Key {
     const start = this.startOf(doc) + KEY_AT;
     return {
@@ -108,7 +112,7 @@ export class Documents extends Blocks {
     return textOfBytes(this.bufferOf(doc), start, start + this.word(doc, DOC.keyBytes));
   }
 
-  /** Returns the index of the double with the first number's field. */
+  /** Returns the index, in doubles, of the first (field, value) pair. */
   numbersAt(doc: number): number {
     return (KEY_AT + this.word(doc, DOC.keyBytes) + 7) >> 3;
   }
@@ -117,7 +121,7 @@ export class Documents extends Blocks {
     return this.numbersAt(doc) + 2 * this.word(doc, DOC.numbers);
   }
 
-  /** Returns the first value of a field, or NaN. */
+  /** Returns the first numeric value of a field, or NaN if it has none. */
   firstNumber(doc: number, field: number): number {
     const end = this.numbersEnd(doc);
     for (let at = this.numbersAt(doc); at < end; at += 2)
@@ -125,7 +129,7 @@ export class Documents extends Blocks {
     return Number.NaN;
   }
 
-  /** Returns the index of the word with the first term. */
+  /** Returns the word index of the first term. */
   termsAt(doc: number): number {
     return 2 * this.numbersEnd(doc);
   }
@@ -138,12 +142,12 @@ export class Documents extends Blocks {
     return this.termsAt(doc) + this.termCount(doc);
   }
 
-  /** Returns the field of the term in word `at`. */
+  /** Returns the field number of the term at word index `at`. */
   fieldAt(doc: number, at: number): number {
     return this.detailsAt(doc, at) & ((1 << (this.word(doc, DOC.terms) >> FIELD_BITS_AT)) - 1);
   }
 
-  /** Returns how often that field has the term. */
+  /** Returns the frequency, within its field, of the term at word index `at`. */
   countAt(doc: number, at: number): number {
     return this.detailsAt(doc, at) >> (this.word(doc, DOC.terms) >> FIELD_BITS_AT);
   }
@@ -157,7 +161,7 @@ export class Documents extends Blocks {
     return this.termsEnd(doc) + ((this.termCount(doc) + 1) >> 1);
   }
 
-  /** Returns the index of the first word with this term or a later one. */
+  /** Returns the word index of the first term whose handle is at least `term`, found by binary search. */
   seekTerm(doc: number, term: number): number {
     const first = this.termsAt(doc);
     let low = 0;
@@ -174,10 +178,7 @@ export class Documents extends Blocks {
     return at < this.termsEnd(doc) && this.word(doc, at) === term;
   }
 
-  /**
-   * Visits the terms that `doc` has and `other` lacks, each once, also if several fields have it. Either block may be
-   * 0.
-   */
+  /** Visits each distinct term that is in `doc` but not in `other`. Either block may be 0, meaning no terms. */
   eachTermNotIn(doc: number, other: number, visit: (term: number) => void): void {
     if (doc === 0) return;
     const otherEnd = other && this.termsEnd(other);
@@ -190,12 +191,12 @@ export class Documents extends Blocks {
     }
   }
 
-  /** Returns the block with the numbers of a JSON document's vectors in a field, or 0. */
+  /** Returns the block that stores a JSON document's vectors for `field`, or 0. */
   vectorOf(doc: number, field: number): number {
     return this.vectorWord(doc, field, 1);
   }
 
-  /** Returns how many vectors that block has. */
+  /** Returns the number of vectors that a JSON document has in `field`. */
   vectorCount(doc: number, field: number): number {
     return this.vectorWord(doc, field, 2);
   }

@@ -1,25 +1,27 @@
 /**
- * The document of a part whose terms are being replaced in steps, because it is long. A part has at most one such
- * draft.
+ * A draft is the incremental reindexing of one long document. A partition has at most one draft at a time.
  *
- *   draft   | number of the document | phase | count | terms … |
+ *   draft   | doc id | phase | count | terms … |
  *
- * While its text is split, queries see the old block of the document. Each new term already gets the document into its
- * postings, which keeps the term alive between the steps. Then the new block replaces the old one, and the postings
- * that it does not need are removed. Only the list of these terms is shared. Each thread that works on a draft splits
- * the text by itself, and the first to finish installs its block.
+ * While the text is being tokenized, queries see the document's old block. The document is added to the postings of
+ * each new term immediately, which keeps the term alive between steps. The new block then replaces the old one, and the
+ * postings that it does not need are removed. Only the term list is in shared memory: each thread that works on the
+ * draft tokenizes the text itself, and the first to finish installs its block.
  *
- * Invariant 1: the postings that have the document are those of the terms in its block or in this list. The list has no
- *              term twice.
+ * Invariant 1: the document is in the postings of exactly the terms that are in its block or in this list. While
+ * tokenizing, the list contains no duplicates.
  */
 import type { IndexPart } from './index-part.ts';
 import { PART } from './part-layout.ts';
 
 const DRAFT = { number: 0, phase: 1, count: 2, terms: 3 } as const;
-/** `removing` is `cleaning` for a key that is gone. The document is removed afterwards. */
+/**
+ * The phases of a draft: `splitting` tokenizes the text, and `cleaning` removes obsolete postings. `removing` is
+ * `cleaning` for a deleted key, and removes the document afterwards.
+ */
 export const PHASE = { closed: 0, splitting: 1, cleaning: 2, removing: 3 } as const;
 
-/** A view of the draft of a part. It has no state of its own, and needs the shard's latch. */
+/** A stateless view of a partition's draft. The caller must hold the shard's latch. */
 export class Draft {
   private readonly part: IndexPart;
 
@@ -31,12 +33,12 @@ export class Draft {
     return this.block === 0 ? PHASE.closed : this.part.tools.word(this.block, DRAFT.phase);
   }
 
-  /** The number of its document, or -1 if it is closed. */
+  /** The doc id of the draft's document, or -1 if no draft is open. */
   get number(): number {
     return this.block === 0 ? -1 : this.part.tools.word(this.block, DRAFT.number);
   }
 
-  /** A number that changes with each `open`. */
+  /** A counter that each `open` increments, which identifies the current draft. */
   get serial(): number {
     return this.part.get(PART.drafts);
   }
@@ -49,7 +51,7 @@ export class Draft {
     return this.part.tools.word(this.block, DRAFT.count);
   }
 
-  /** The draft must be closed. Returns false if there is no memory. */
+  /** Opens a draft for the doc id `number`. No other draft may be open. Returns false if memory is exhausted. */
   open(number: number): boolean {
     const { part } = this;
     const { tools } = part;
@@ -61,7 +63,10 @@ export class Draft {
     return true;
   }
 
-  /** Adds the document to the postings of a term, unless it is there. Returns false if there is no memory. */
+  /**
+   * Adds the document to the postings of `term`, and the term to the list, unless the posting exists. Returns false if
+   * memory is exhausted.
+   */
   addTerm(term: number): boolean {
     const { arena, dictionary } = this.part.tools;
     const { postings } = dictionary;
@@ -73,7 +78,7 @@ export class Draft {
     return true;
   }
 
-  /** Lets the list take `more` terms. Returns false if there is no memory. */
+  /** Ensures that the term list has capacity for `more` additional terms. Returns false if memory is exhausted. */
   makeRoom(more: number): boolean {
     const { tools } = this.part;
     const words = DRAFT.terms + this.count + more;
@@ -84,7 +89,10 @@ export class Draft {
     return true;
   }
 
-  /** Ends the splitting, right before the block `old` is replaced. The list must have room for its terms. */
+  /**
+   * Appends the terms of the block `old` to the list and enters `phase`. Call right before replacing `old`. The list
+   * must have capacity for those terms.
+   */
   endSplitting(old: number, phase: typeof PHASE.cleaning | typeof PHASE.removing): void {
     const { tools } = this.part;
     tools.docs.eachTermNotIn(old, 0, (term) => this.append(term));
@@ -92,8 +100,8 @@ export class Draft {
   }
 
   /**
-   * Takes up to `max` terms off the list, and removes the postings that `doc`, the present block, does not need. Closes
-   * the draft after the last.
+   * Pops up to `max` terms from the list, and removes the document from the postings of each term that its current
+   * block `doc` does not contain. Closes the draft when the list is empty.
    */
   clean(doc: number, max: number): void {
     const { part, block, number } = this;
@@ -104,7 +112,7 @@ export class Draft {
       if (!tools.docs.hasTerm(doc, term)) part.removePosting(term, number);
     }
     tools.setWord(block, DRAFT.count, left);
-    // The matchers of running queries may have terms that are freed now.
+    // Invalidate the matchers of running queries, which may reference terms that were just freed.
     part.set(PART.changes, part.get(PART.changes) + 1);
     if (left > 0) return;
     tools.arena.release(block);

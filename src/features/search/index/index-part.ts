@@ -1,13 +1,13 @@
 /**
- * What one index has in one shard. Its state is a block (PART, PART_F64) in the shard's index arena; each thread has an
- * object of its own over it. A key keeps its document number while it exists, and numbers are used again. All methods
- * need the shard's latch.
+ * A partition: the portion of one index that covers the keys of one shard. Its state is a block (PART, PART_F64) in the
+ * shard's index arena, and each thread has its own view object for that block. A key keeps its doc id (`number`) as
+ * long as it exists; freed ids are reused. All methods require the shard's latch.
  *
- * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same
- *              holds for the trees of numbers and of expiry times. Only the document of the draft (draft.ts) can be in
- *              more postings.
- * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and
- *              may be repeated. Without memory it removes the document and marks the part as incomplete.
+ * Invariant 1: the postings of a term contain exactly the ids of the documents whose blocks contain the term. The same
+ * holds for the numeric trees and the expiry tree. Only the document of the open draft (draft.ts) can be in additional
+ * postings.
+ * Invariant 2: `reindex`, together with any draft that it opens, makes the partition reflect the key's current value,
+ * and is idempotent. If memory is exhausted, it removes the document and marks the partition as incomplete.
  */
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -31,20 +31,21 @@ import { isBadValue, KeyReader, typeOfKeys } from './key-reader.ts';
 import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 import { TermCounts } from './term-counts.ts';
 
-/** `slots` is one block, which limits the documents of a part to 8 million. */
+/** The document table (`slots`) is a single block, which limits a partition to 8 million documents. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
-/**
- * What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires.
- */
+/** The contents of a key that failed to index. It keeps a doc id, as a field's expiry may make it indexable. */
 const UNFIT: Indexed = { texts: [], textBytes: 0, numbers: [], vectors: new Map(), digest: Number.NaN };
-/** It holds the number of a draft's document before the first version, and after the last. */
+/** Empty contents that reserve a draft's doc id before its first version, or after its key is deleted. */
 const PLACEHOLDER: Indexed = { ...UNFIT };
 const GONE: Version = { contents: PLACEHOLDER, expiry: Number.POSITIVE_INFINITY };
-/** A document with more text, or whose old version has more terms, is indexed in steps. */
+/**
+ * A document is indexed incrementally, as a draft, if its text or the term count of its old version exceeds these
+ * limits.
+ */
 const LONG = { textBytes: 8192, terms: 1024 } as const;
 /**
- * About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents
- * and terms.
+ * The estimated bytes per item in the tables and trees that all documents share. Memory rules are charged these
+ * estimates in addition to the blocks of documents and terms.
  */
 const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 40, link: 9 } as const;
 const WORK_PER_TEXT_BYTE = 16;
@@ -52,29 +53,32 @@ const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
 
 type Indexed = Pick<Contents, 'texts' | 'textBytes' | 'numbers' | 'vectors' | 'digest'>;
 
-/** What was read from a key. `expiry` is the unix ms at which it must be read again. */
+/** The contents read from a key. `expiry` is the Unix time in ms at which the key or a field next expires. */
 interface Version {
   readonly contents: Indexed;
   readonly expiry: number;
 }
 
-/** All documents that are indexed in one piece use it. */
+/** The scratch term frequency table for documents that are indexed in a single step. */
 const sharedCounts = new TermCounts();
 
-/** The structures that all parts of a shard share in one thread. */
+/** A thread's accessors for the index data structures of one shard, shared by all its partitions. */
 export class PartTools extends Blocks {
   readonly ks: Keyspace;
   readonly docs: Documents;
   readonly dictionary: Dictionary;
   readonly table: HashTable;
-  /** Its entries are document numbers plus 1, and `probe` is the one that is looked for. */
+  /**
+   * The accessor for the numeric and expiry trees. Their entries are doc ids plus 1; set `probe` to the entry to look
+   * up.
+   */
   readonly tree: OrderedTree;
   readonly rows: VectorRows;
   probe = 0;
-  /** The names of the indexes for which this thread has found no memory. The upkeep takes them for the log. */
+  /** The names of the indexes for which this thread ran out of memory. Background maintenance logs and clears them. */
   readonly stopped = new Set<string>();
   private readonly ctx: CommandContext;
-  /** The memory rule of the last key that has found room only by evictions to come, or null. */
+  /** The memory rule of the last key that was admitted only in anticipation of evictions, or null. */
   private crowdedRule: number | null = null;
 
   constructor(ctx: CommandContext, ks: Keyspace) {
@@ -89,7 +93,7 @@ export class PartTools extends Blocks {
     this.rows = new VectorRows(arena);
   }
 
-  /** The budget of the query or background step that works on the indexes now. */
+  /** The budget of the query or background step that is currently running. */
   get budget(): Budget {
     return this.ctx.budget;
   }
@@ -99,26 +103,29 @@ export class PartTools extends Blocks {
     return this.ks.accounts.rules?.ruleOf(0, buf, start, end) ?? -1;
   }
 
-  /** Returns true if the limits of memory let the indexes grow for a key of this rule. */
+  /**
+   * Returns true if the memory limits allow the indexes to grow for a key of this memory rule, possibly after pending
+   * evictions.
+   */
   hasRoom(rule: number): boolean {
     const room = this.budget.roomFor(rule);
     if (room === 'soon') this.crowdedRule = rule;
     return room !== 'none';
   }
 
-  /** Returns true if no more keys may be indexed until some are evicted. */
+  /** Returns true if indexing must pause until keys have been evicted. */
   awaitsEviction(): boolean {
     if (this.crowdedRule !== null && this.budget.roomFor(this.crowdedRule) !== 'soon') this.crowdedRule = null;
     return this.crowdedRule !== null;
   }
 
-  /** Takes a part that is dropped off the memory rules. */
+  /** Refunds everything that a dropped partition had charged to the memory rules. */
   uncharge(part: number): void {
     for (let rule = 0; rule < MAX_RULES; rule++)
       this.ks.index!.charge(rule, -this.double(part, PART_F64.ruleBytes + rule));
   }
 
-  /** Returns the block of an empty part, or 0 if there is no memory. */
+  /** Allocates an empty partition and returns its block, or 0 if memory is exhausted. */
   createPart(index: IndexDefinition, id: number, serial: number): number {
     const bytes = (PART.fields + 2 * index.fields.length) * 4;
     if (!this.hasRoom(-1) || !this.arena.reserve(bytes + 4096)) {
@@ -135,7 +142,7 @@ export class PartTools extends Blocks {
     return part;
   }
 
-  /** Frees some of a part that is no longer used. Returns false when all of it is freed. */
+  /** Incrementally frees a dropped partition. Returns false once it is completely freed. */
   releaseStep(part: number, budget: number): boolean {
     const isLeft = (at: number, step: (root: number) => boolean): boolean => {
       if (this.word(part, at) !== 0 && step(this.word(part, at))) return true;
@@ -157,7 +164,10 @@ export class PartTools extends Blocks {
   }
 }
 
-/** One thread's view of a part. It must not be used after the part is dropped; `serial` tells parts apart. */
+/**
+ * One thread's view of a partition. It must not be used after the partition is dropped; compare `serial` to detect
+ * that.
+ */
 export class IndexPart {
   readonly tools: PartTools;
   readonly block: number;
@@ -172,7 +182,7 @@ export class IndexPart {
     this.index = index;
   }
 
-  /** Returns one of the words of PART. */
+  /** Returns the word at a PART index of the partition's block. */
   get(word: number): number {
     return this.tools.word(this.block, word);
   }
@@ -192,10 +202,7 @@ export class IndexPart {
     return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents) - placeholders;
   }
 
-  /**
-   * Returns the key that was last found unfit for the index, and why. Returns null if it has been repaired or deleted
-   * since.
-   */
+  /** Returns the key that last failed to index and the reason, or null if it has since been fixed or deleted. */
   lastFailure(nowMs: number): { key: string; error: string } | null {
     const { docs, ks } = this.tools;
     const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
@@ -207,7 +214,9 @@ export class IndexPart {
     return typeof contents === 'string' ? { key: docs.keyText(doc), error: contents } : null;
   }
 
-  /** Returns the contents of a key, or why it cannot be indexed. Returns null if the system refuses a buffer. */
+  /**
+   * Returns the contents of a key, or the reason why it cannot be indexed. Returns null if a buffer allocation fails.
+   */
   private read(reader: KeyReader): Contents | string | null {
     try {
       return new Contents(this.index, reader);
@@ -226,7 +235,7 @@ export class IndexPart {
     return this.get(PART.fields + 2 * field + 1);
   }
 
-  /** Returns the block of the document with this number, or 0. */
+  /** Returns the block of the document with this doc id, or 0 if the id is unused or the key failed to index. */
   documentAt(number: number): number {
     const doc = this.slotAt(number);
     return doc === 0 || this.tools.docs.lengthOf(doc) === FAILED ? 0 : doc;
@@ -236,12 +245,12 @@ export class IndexPart {
     return number < this.get(PART.end) ? this.tools.word(this.get(PART.slots), 2 * number) : 0;
   }
 
-  /** Returns the block of a key, which may be a FAILED one, or 0. */
+  /** Returns the document block of a key, including a FAILED block, or 0 if the key is not in the partition. */
   find({ hash, buf, start, end }: Key): number {
     return this.tools.table.find(this.get(PART.keys), hash, buf, start, end);
   }
 
-  /** Returns the entry of a document's key, or 0. */
+  /** Returns the keyspace entry of a document's key, or 0 if the key no longer exists. */
   entryOf(doc: number): number {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
     return this.tools.ks.find(0, hash, buf, start, end);
@@ -253,7 +262,7 @@ export class IndexPart {
     return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.slotAt(tree.entry() - 1) : 0;
   }
 
-  /** Reindexes the key of a document, in one piece. */
+  /** Reindexes a document from its key in a single step, cancelling any draft of that document. */
   refresh(doc: number, nowMs: number): void {
     const key = this.copyOfKey(doc);
     this.cancelDraftOf(doc);
@@ -261,8 +270,8 @@ export class IndexPart {
   }
 
   /**
-   * The key must be covered, and its bytes must not be those of a document's block. The draft must be closed. For a
-   * long document this only opens it, and the work is left to `splitDraft` and `cleanDraft`.
+   * Reindexes a key. The key must match the index's prefixes, its bytes must not point into a document block, and no
+   * draft may be open. For a long document this only opens a draft; `splitDraft` and `cleanDraft` do the work.
    */
   reindex(key: Key, nowMs: number): void {
     const old = this.find(key);
@@ -271,8 +280,8 @@ export class IndexPart {
   }
 
   /**
-   * Reads the key of the draft, and installs its new block. Each step needs the latch, and that the same draft is still
-   * splitting.
+   * Reads and tokenizes the draft's key in steps, then installs its new block. Resume only while holding the latch and
+   * while the same draft is still in the `splitting` phase.
    */
   *splitDraft(nowMs: number): Generator<void, void, void> {
     const { draft } = this;
@@ -282,7 +291,7 @@ export class IndexPart {
     const version = this.versionOf(key, nowMs);
     if (version === null) return this.giveUp(key);
     const { contents } = version;
-    // Other documents are read between the steps.
+    // Copy the vectors, because their scratch buffer is reused for other documents between steps.
     for (const [field, vector] of contents.vectors) contents.vectors.set(field, vector.slice());
     const terms = new DocumentTerms(this, this.tools.ruleOf(key), new TermCounts());
     const { counts } = terms;
@@ -304,7 +313,10 @@ export class IndexPart {
     this.install(key, old, version, counts, terms.words);
   }
 
-  /** Does one step for a draft that has its new block. */
+  /**
+   * Runs one cleanup step of a draft whose new block is installed. In the `removing` phase, the last step removes the
+   * document.
+   */
   cleanDraft(): void {
     const { draft } = this;
     const { number, phase } = draft;
@@ -318,24 +330,27 @@ export class IndexPart {
     return (textBytes > LONG.textBytes || docs.termCount(old) > LONG.terms) && docs.firstNumber(old, DIGEST) !== digest;
   }
 
-  /** Returns false if there is no memory. */
+  /** Opens a draft, first inserting a placeholder if the key has no block. Returns false if memory is exhausted. */
   private openDraft(key: Key, old: number): boolean {
     if (old === 0 && !this.put(key, 0, GONE)) return false;
     return this.draft.open(this.tools.docs.numberOf(this.find(key)));
   }
 
-  /** Closes the draft at once if it is that of this document, whose block stays as it is. */
+  /** If the open draft belongs to `doc`, cleans up and closes it immediately. The document's block is unchanged. */
   private cancelDraftOf(doc: number): void {
     if (this.draft.number === this.tools.docs.numberOf(doc)) this.draft.clean(doc, Number.POSITIVE_INFINITY);
   }
 
-  /** Does not ask the system for room: the step may have changed the index, so a refusal would end the process. */
+  /**
+   * Copies a document's key to a new buffer. Skips the check for available memory, because the step may already have
+   * modified the index, and a failure would then terminate the process.
+   */
   private copyOfKey(doc: number): Key {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
     return { hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start };
   }
 
-  /** Returns null if there is no memory to read the key. */
+  /** Reads a key. Returns GONE if it is missing, expired or of another type, and null if an allocation fails. */
   private versionOf(key: Key, nowMs: number): Version | null {
     const { ks } = this.tools;
     const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
@@ -348,8 +363,8 @@ export class IndexPart {
       if (contents === null) return null;
       if (typeof contents === 'string') return { contents: UNFIT, expiry };
       contents.addDigest(key.hash);
-      // This stands for the splitting that follows. That of a long text has steps of its own, or at least ends this
-      // one.
+      // Charge the budget in advance for the tokenization that follows. The charge is capped, because a long text is
+      // tokenized in its own steps, or at least ends the current step.
       budget.needsPause(Math.min(contents.textBytes, LONG.textBytes) * WORK_PER_TEXT_BYTE);
       return { contents, expiry };
     });
@@ -360,7 +375,7 @@ export class IndexPart {
     else if (version === null || !this.put(key, this.find(key), version)) this.giveUp(key);
   }
 
-  /** Removes the document of a key for which there is no memory. */
+  /** Handles running out of memory for a key: removes its document and marks the partition as incomplete. */
   private giveUp(key: Key): void {
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
@@ -386,8 +401,8 @@ export class IndexPart {
   }
 
   /**
-   * Replaces the block `old`, which may be 0, in one piece. Returns false, and changes no document, if there is no
-   * memory.
+   * Indexes a version of a key in a single step, replacing the block `old` (0 for a new document). Returns false, with
+   * no document changed, if memory is exhausted.
    */
   private put(key: Key, old: number, version: Version): boolean {
     const { dictionary, docs } = this.tools;
@@ -413,8 +428,8 @@ export class IndexPart {
   }
 
   /**
-   * Reserves memory for the new block of a key. Beyond a limit of memory only a document that does not grow gets it, as
-   * after HDEL or EXPIRE.
+   * Reserves memory for a key's new block, and returns false on failure. Over a memory limit, it succeeds only for a
+   * document that does not grow, as after HDEL or EXPIRE.
    */
   private reserve(key: Key, old: number, contents: Indexed, terms: number, postingsBytes: number): boolean {
     const { tools } = this;
@@ -425,8 +440,8 @@ export class IndexPart {
   }
 
   /**
-   * Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a
-   * document, or go to `dropIfUnused`.
+   * Adds a new term to the dictionary and charges it to a memory rule (-1 for none). Returns 0 if memory is exhausted.
+   * The caller must then add a posting to the term or call `dropIfUnused`.
    */
   addTerm(space: number, text: string, rule: number): number {
     const { tools } = this;
@@ -443,7 +458,10 @@ export class IndexPart {
     dictionary.drop(this.get(PART.dictionary), term);
   }
 
-  /** A term counts for the rule of the key that had it first, until a key of that rule lets go of it. */
+  /**
+   * Charges (`sign` 1) or refunds (`sign` -1) a term's memory. A term is charged to the memory rule of the first key
+   * that contained it, until a key of that rule drops the term.
+   */
   private chargeTerm(term: number, sign: number): void {
     const { arena, dictionary } = this.tools;
     const rule = dictionary.ruleOf(term);
@@ -457,7 +475,7 @@ export class IndexPart {
     if (rule < 0) return;
     let bytes = arena.blockBytes(doc) + SHARED_BYTES.document;
     bytes += docs.termCount(doc) * SHARED_BYTES.posting + docs.numberCount(doc) * SHARED_BYTES.number;
-    // The rows of a field have a place for each document, also for those without a vector.
+    // A vector field has a row for every document, including documents without a vector.
     for (const field of index.fields) {
       if (field.vector === null) continue;
       const copy = docs.vectorOf(doc, field.number);
@@ -473,7 +491,7 @@ export class IndexPart {
     this.tools.ks.index!.charge(rule, bytes);
   }
 
-  /** Creates the block of a document, in place of `old` if that is not 0. The memory is reserved. */
+  /** Creates a document's block and links it in, replacing `old` unless that is 0. Memory must be reserved. */
   private install(
     key: Key,
     old: number,
@@ -499,7 +517,7 @@ export class IndexPart {
     if (contents === UNFIT) this.set(PART.lastFailed, number + 1);
   }
 
-  /** Returns what `put` may allocate: the sum, and the largest block. */
+  /** Returns upper bounds on what `put` allocates: the total bytes, and the size of the largest block. */
   private growthBytes(key: Key, contents: Indexed, terms: number, postingsBytes: number): [number, number] {
     const { table, tree } = this.tools;
     const end = this.get(PART.end) + 1;
@@ -525,7 +543,8 @@ export class IndexPart {
     for (let first = 0, end = 0; first < numbers.length; first = end) {
       const field = numbers[first];
       while (end < numbers.length && (numbers[end] === field || numbers[end] === LONGITUDE)) end += 2;
-      // The old numbers of the document leave the tree first, so its present shape says nothing.
+      // Assume the worst case rather than the tree's current shape, which changes when the document's old values are
+      // removed first.
       bytes += this.tools.tree.growthBytes((end - first) / 2) + 64;
     }
     return bytes;
@@ -546,8 +565,8 @@ export class IndexPart {
   }
 
   /**
-   * Stores the rounded vectors. For JSON it also copies their numbers, because parsing them again would be slow, and
-   * returns those blocks.
+   * Stores a document's quantized vectors. For JSON it also stores exact binary copies, because reparsing them would be
+   * slow, and returns a (field, block, count) triple for each copy.
    */
   private putVectors(number: number, contents: Indexed): number[] {
     const { rows } = this.tools;
@@ -577,7 +596,7 @@ export class IndexPart {
     return block;
   }
 
-  /** Moves a document from the postings of its `old` block to those of its `next` one. Either may be 0. */
+  /** Updates the postings of the terms that differ between the blocks `old` and `next`. Either may be 0. */
   private changePostings(old: number, next: number): void {
     const { docs, dictionary } = this.tools;
     const { postings } = dictionary;
@@ -588,12 +607,13 @@ export class IndexPart {
     );
   }
 
-  /** Takes a document out of the postings of a term, and frees the term if that was its last one. */
+  /** Removes the doc id `number` from the postings of `term`, and frees the term if no posting is left. */
   removePosting(term: number, number: number): void {
     const { tools } = this;
     const { dictionary } = tools;
     dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), number));
-    // Evicting all keys of a rule must take back all that it was charged, also for terms that other keys keep.
+    // Refund the term even if other keys still contain it, so that evicting all keys of a memory rule refunds
+    // everything charged to that rule.
     const rule = dictionary.ruleOf(term);
     if (
       rule >= 0 &&
@@ -606,13 +626,13 @@ export class IndexPart {
     this.dropIfUnused(term);
   }
 
-  /** Adds a document to the trees and the totals. */
+  /** Adds a document to the numeric trees, the expiry tree and the partition's statistics. */
   private link(doc: number): void {
     const { docs, tree } = this.tools;
     const number = docs.numberOf(doc);
     this.eachTreeKey(doc, (at, key) => {
       if (this.get(at) === 0) this.set(at, tree.create());
-      // An array may have a number twice.
+      // A JSON array may contain the same number twice, so insert only if the entry is absent.
       const isThere = tree.seek(this.get(at), key, false) && tree.key() === key && tree.entry() === number + 1;
       if (!isThere) tree.insert(this.get(at), key, number + 1);
     });
@@ -624,7 +644,10 @@ export class IndexPart {
     this.addToTotals(doc, -1);
   }
 
-  /** Visits what a document has in trees: the word of PART with the tree, and the key. It sets the probe. */
+  /**
+   * Visits each tree entry of a document, passing the PART index of the tree's root and the sort key. Sets
+   * `tools.probe` to this document.
+   */
   private eachTreeKey(doc: number, visit: (at: number, key: number) => void): void {
     const { docs } = this.tools;
     this.tools.probe = docs.numberOf(doc) + 1;

@@ -1,4 +1,4 @@
-/** Reads the fields of one hash or JSON document, under its shard's latch. All texts are latin1. */
+/** Reads the fields of one hash or JSON document. The caller must hold the shard's latch. All strings are latin1. */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -16,19 +16,24 @@ import { NUMBER_BYTES, readVector, roundToType } from '../../vectors/distances.t
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
 
-/** The values that are indexed become strings, and are worked on under the latch. */
+/**
+ * The maximum total size of a document's indexed values, which are converted to strings and processed under the latch.
+ */
 const MAX_INDEXED_BYTES = 4 * 2 ** 20;
-/** A longer value cannot be part of a reply. */
+/** The maximum length of a single value in a query reply. */
 export const MAX_LOADED_BYTES = 256 * 2 ** 20;
-/** Each value of an array counts as this many bytes more. */
+/** The overhead that each JSON value adds when counting towards MAX_INDEXED_BYTES. */
 const VALUE_BYTES = 16;
 const LONG_VALUE_BYTES = 16 * 1024;
 const WORK_PER_LOOK_UP = 64;
 
-/** A value that keeps its document out of the index. */
+/** Thrown for a field value that prevents its document from being indexed. */
 export class BadValue extends Error {}
 
-/** Returns true for the errors of `values` and `vector` that are due to the document alone. */
+/**
+ * Returns true if an error from `values` or `vector` was caused by the document's contents, rather than by a resource
+ * limit.
+ */
 export function isBadValue(error: unknown): error is Error {
   return error instanceof BadValue || error instanceof JsonError;
 }
@@ -40,7 +45,9 @@ export function typeOfKeys(index: IndexDefinition): number {
 
 /** A reader for one entry. It is valid only until that key changes or the latch is released. */
 export class KeyReader {
-  /** Gets the bytes of a long value before `text` or `eachHashField` copies it, and may throw. */
+  /**
+   * Called with the length of a long value before `text` or `eachHashField` copies it. May throw to prevent the copy.
+   */
   beforeLongCopy: ((bytes: number) => void) | null = null;
   private readonly ks: Keyspace;
   private readonly entry: number;
@@ -48,7 +55,10 @@ export class KeyReader {
   private readonly budget: Budget;
   private indexedBytes = 0;
 
-  /** Fields that have expired at unix time `nowMs` are absent. All methods draw from `budget`, and throw its errors. */
+  /**
+   * Hash fields that have expired by Unix time `nowMs` are treated as missing. All methods charge `budget`, and throw
+   * its errors.
+   */
   constructor(ks: Keyspace, entry: number, nowMs: number, budget: Budget) {
     this.budget = budget;
     this.ks = ks;
@@ -57,8 +67,8 @@ export class KeyReader {
   }
 
   /**
-   * Returns the unix ms at which the key or one of its live fields expires next, or Infinity. Returns 0 if the key is
-   * gone by then.
+   * Returns the next Unix time in ms at which the key or one of its live fields expires, or Infinity. Returns 0 if the
+   * key, or every field of the hash, has already expired.
    */
   nextExpiry(): number {
     const { ks, entry, nowMs } = this;
@@ -75,7 +85,7 @@ export class KeyReader {
     return next;
   }
 
-  /** Returns the values of a field that is no vector, or null if it is missing. Throws BadValue. */
+  /** Returns the values of a non-vector field as strings, or null if the field is missing. Throws BadValue. */
   values(field: Field): string[] | null {
     if (field.jsonPath === null) {
       const hashes = this.loadHashValue(field.path);
@@ -103,7 +113,7 @@ export class KeyReader {
     return texts;
   }
 
-  /** Fills `out` with the vector of a field that has one at most. Returns false if it is missing. Throws BadValue. */
+  /** Reads a single-valued vector field into `out`. Returns false if the field is missing. Throws BadValue. */
   vector(field: Field, out: Float64Array): boolean {
     const { numberType } = field.vector!;
     if (field.jsonPath === null) {
@@ -119,12 +129,15 @@ export class KeyReader {
     return true;
   }
 
-  /** Returns the vectors of a field with several matches, one behind the other, or null for none. Throws BadValue. */
+  /**
+   * Returns the concatenated vectors of a field whose JSONPath can match several values, or null if there are none.
+   * Throws BadValue.
+   */
   vectors(field: Field): Float64Array | null {
     const { dimensions } = field.vector!;
     const matches = this.select(field.jsonPath!).filter((match) => !match.isNull);
     if (matches.length === 0) return null;
-    // The matches may also be the numbers of one vector.
+    // If the matches are numbers rather than arrays, they are the components of a single vector.
     const all = matches[0].isNumber ? [matches] : matches;
     this.spend(all.length * (dimensions * NUMBER_BYTES.FLOAT32 + VALUE_BYTES));
     const out = newArray(Float64Array, all.length * dimensions);
@@ -134,8 +147,8 @@ export class KeyReader {
   }
 
   /**
-   * Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError and
-   * JsonError.
+   * Returns a hash field, or the first match of `jsonPath`, formatted for a reply. Returns null if it is missing.
+   * Throws SearchError or JsonError.
    */
   text(name: string, jsonPath: Path | null): string | null {
     if (jsonPath === null) {
@@ -145,7 +158,8 @@ export class KeyReader {
     try {
       return this.jsonText(jsonPath);
     } catch (error) {
-      // The step may have updated the index, and then only a CommandError keeps the process alive.
+      // The step may already have modified the index, so any error other than a CommandError would terminate the
+      // process.
       throw isAllocationFailure(error) ? new SearchError(ERR.NO_BUFFER) : error;
     }
   }
@@ -191,13 +205,16 @@ export class KeyReader {
     return ks.values.hashes;
   }
 
-  /** Returns the hashes with the value in their registers, or null. */
+  /**
+   * Looks up a hash field. Returns the shard's hash accessor with the value loaded in vBuf[vStart, vEnd), or null if
+   * the field is missing.
+   */
   private loadHashValue(name: string): Keyspace['values']['hashes'] | null {
     const hashes = this.openHash();
     const location = hashes.find(bytesOfText(name), 0, name.length);
     if (location === 0) return null;
     hashes.loadValue(location);
-    // A long value allows more work, but only once for each field.
+    // Raise the work limit for a long value. The value's location is the key, so each field is credited only once.
     const bytes = hashes.vEnd - hashes.vStart;
     if (bytes > LONG_VALUE_BYTES) this.budget.allowFor(2 ** 32 * (1 + this.ks.shard) + (location >>> 0), bytes);
     this.budget.spend(bytes + name.length + WORK_PER_LOOK_UP);
@@ -208,7 +225,8 @@ export class KeyReader {
     const { budget } = this;
     const { heapBytes } = budget;
     const matches = allMatches(openDocument(this.ks, this.entry, budget), path.segments);
-    // The caller drops the matches before it asks for others, so they only had to fit.
+    // Release the matches' heap charge right away: the caller discards them before the next `select`, so they only had
+    // to fit the limit.
     budget.releaseTo(heapBytes);
     return matches;
   }
@@ -248,7 +266,7 @@ function loadedLength(value: JsonValue): number {
   return count.bytes;
 }
 
-/** Up to this length a loop makes a string faster than a call into Node.js. */
+/** Up to this length, building a string in a loop is faster than calling the native `Buffer.toString`. */
 const SHORT_TEXT_BYTES = 8;
 
 /** Returns buf[start, end) as latin1. For short texts it avoids the native call of `toString`. */
@@ -261,7 +279,10 @@ export function textOfBytes(buf: Buffer, start: number, end: number): string {
 
 const scratch = Buffer.allocUnsafeSlow(1024);
 
-/** Returns a buffer that begins with the bytes of a text. It is valid until the next call. */
+/**
+ * Returns a buffer whose first `text.length` bytes are the latin1 encoding of `text`. It is valid only until the next
+ * call.
+ */
 export function bytesOfText(text: string): Buffer {
   if (text.length > scratch.length) return Buffer.from(text, 'latin1');
   for (let i = 0; i < text.length; i++) scratch[i] = text.charCodeAt(i);

@@ -1,38 +1,47 @@
-/** The block with the state of a part (index-part.ts): the indexes of its words, and of its doubles. */
+/**
+ * The layout of a partition's state block (index-part.ts). PART lists the indexes of its 32-bit words, and PART_F64
+ * those of its doubles.
+ */
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 
 export const PART = {
   next: 0,
-  /** A number that no other part of the shard has had. */
+  /** A serial number that is unique among all partitions that the shard has had. */
   serial: 1,
-  /** The hash table of the documents, by key. */
+  /** The hash table from key name to document block. */
   keys: 2,
-  /** Two words for each number: the block of its document or 0, and for an unused number the next one plus 1. */
+  /**
+   * The document table, with two words per doc id: the document's block or 0, and for a free id the next free id plus
+   * 1.
+   */
   slots: 3,
-  /** All numbers are below this one. */
+  /** The exclusive upper bound of all doc ids. */
   end: 4,
-  /** The first unused number plus 1, or 0. */
+  /** The head of the free list of doc ids: the first free id plus 1, or 0 if there is none. */
   firstFree: 5,
   documents: 6,
   dictionary: 7,
   expiries: 8,
-  /** The cursor of the scan that builds the part. */
+  /** The keyspace scan cursor of the initial build. */
   cursor: 9,
   state: 10,
-  /** It changes with each change of a document, and when terms are freed. */
+  /**
+   * A counter that is incremented whenever a document changes or terms are freed. Queries use it to invalidate their
+   * matchers.
+   */
   changes: 11,
-  /** The number of the key that was last found unfit, plus 1. */
+  /** The doc id plus 1 of the key that most recently failed to index, or 0. */
   lastFailed: 12,
   fieldCount: 13,
-  /** The block of its draft (draft.ts) or 0, and the number of drafts so far. */
+  /** `draft` is the block of the open draft (draft.ts) or 0, and `drafts` counts the drafts opened so far. */
   draft: 22,
   drafts: 23,
   /**
-   * Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is
-   * needed.
+   * The start of two words per field: the root of its numeric tree, and the root of its vector rows. Each is 0 until
+   * first needed.
    */
   fields: 24 + 2 * MAX_RULES,
 } as const;
-/** From `ruleBytes` on it has the bytes that it has charged to each memory rule. */
+/** The indexes of the block's doubles. `ruleBytes` starts an array with the bytes charged to each memory rule. */
 export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10, ruleBytes: 12 } as const;
 export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;

@@ -1,10 +1,11 @@
 /**
- * Sets of document numbers. A set is a handle that may change with each addition and removal; 0 is the empty set.
+ * The posting lists of the inverted index: sorted sets of doc ids. A set is a handle that may change with each
+ * insertion or removal; 0 is the empty set.
  *
- *   list        | count, and the bit WIDE | ascending numbers of 16 bits, or with WIDE of 32 … |
- *   directory   | -count | a list, or 0, for each range of numbers … |        these lists have the offsets in their range
+ *   list        | count, and the WIDE bit | ascending ids of 16 bits, or of 32 bits with WIDE … |
+ *   directory   | -count | a list, or 0, for each range of ids … |        these lists store offsets within their range
  *
- * A list that outgrows MAX_LIST becomes a directory, so a change moves at most a few KiB.
+ * A list that outgrows MAX_LIST is converted to a directory, so an update moves at most a few KiB.
  */
 import { Blocks } from './blocks.ts';
 
@@ -14,7 +15,7 @@ const WIDE = 1 << 30;
 const MAX_NARROW = 0xffff;
 const HEADER_BYTES = 4;
 
-/** Returns the bytes of a number in a list with this first word. */
+/** Returns the bytes per id in a list with this header word. */
 const widthOf = (header: number): number => (header >= WIDE ? 4 : 2);
 
 function numberAt(view: DataView, at: number, width: number): number {
@@ -22,7 +23,8 @@ function numberAt(view: DataView, at: number, width: number): number {
 }
 
 /**
- * Works on any set of one arena. `add` and `remove` return the set's new handle; reserve `growthBytes` before `add`.
+ * Operations on the posting lists in one arena. `add` and `remove` return the set's new handle. Reserve `growthBytes`
+ * before `add`.
  */
 export class Postings extends Blocks {
   count(set: number): number {
@@ -30,7 +32,7 @@ export class Postings extends Blocks {
     return header < 0 ? -header : header & ~WIDE;
   }
 
-  /** Returns the most bytes that one `add` allocates if all numbers are below `end`. */
+  /** Returns an upper bound on the bytes that one `add` allocates, given that all doc ids are below `end`. */
   growthBytes(set: number, end: number): number {
     if (this.isShortList(set)) return 8 * this.count(set) + 32;
     const directoryBytes = 16 * ((end >> RANGE_BITS) + 2);
@@ -43,13 +45,13 @@ export class Postings extends Blocks {
     return found.length > 0;
   }
 
-  /** Adds a number that is not in the set. */
+  /** Adds a doc id, which must not already be in the set. */
   add(set: number, number: number): number {
     if (this.isShortList(set)) return this.addToList(set, number);
     return this.addToDirectory(this.headerOf(set) < 0 ? set : this.split(set), number);
   }
 
-  /** Removes a number that is in the set. It allocates nothing. */
+  /** Removes a doc id, which must be in the set. Never allocates. */
   remove(set: number, number: number): number {
     const header = this.word(set, 0);
     if (header > 0) return this.removeFromList(set, number);
@@ -61,7 +63,7 @@ export class Postings extends Blocks {
     return 0;
   }
 
-  /** Appends the numbers in [from, to) to `out`. */
+  /** Appends the set's doc ids in [from, to) to `out`, in ascending order. */
   collect(set: number, from: number, to: number, out: number[]): void {
     if (this.headerOf(set) >= 0) return this.collectList(set, 0, from, to, out);
     const end = Math.min(this.capacity(set) - 1, 1 + ((to - 1) >> RANGE_BITS));
@@ -85,7 +87,7 @@ export class Postings extends Blocks {
     return header >= 0 && (header & ~WIDE) < MAX_LIST;
   }
 
-  /** Returns the byte of its segment at which a list ends. */
+  /** Returns the offset of a list's end within its segment. */
   private endOf(list: number, header: number): number {
     return this.startOf(list) + HEADER_BYTES + (header & ~WIDE) * widthOf(header);
   }
@@ -102,7 +104,7 @@ export class Postings extends Blocks {
     }
   }
 
-  /** Returns the byte of its segment at which a list has the first number that is not less than this one. */
+  /** Returns the offset, within the list's segment, of the first id that is at least `number`. */
   private position(list: number, number: number): number {
     const view = this.viewOf(list);
     const header = this.word(list, 0);
@@ -134,7 +136,10 @@ export class Postings extends Blocks {
     return list;
   }
 
-  /** Moves the numbers of a list, which may be 0, to a new block with this first word. */
+  /**
+   * Reallocates a list (0 means none) as a block of `bytes` bytes with this header, widening its ids if the header adds
+   * WIDE.
+   */
   private moved(old: number, header: number, bytes: number): number {
     const list = this.arena.allocate(bytes);
     this.setWord(list, 0, header);

@@ -1,12 +1,12 @@
 /**
- * The parts of all indexes in one shard. They are derived from the definitions and the keys, and `follow` brings them
- * in line with both.
+ * The partitions of all indexes in one shard. They are derived from the definitions and the keys; `syncWithCatalog`
+ * creates and drops partitions to match the definitions.
  *
- *   KeyIndex.root   | first part | first dropped part | Float64: signature of the catalog that the parts follow | last serial number |
- *                   | 1 if a part may need building | Float64: id of the part that has opened the last draft | 1 if a part found no memory |
+ *   KeyIndex.root   | first partition | first dropped partition | Float64: signature of the catalog last synchronized with | last serial number |
+ *                   | 1 if a partition may need building | Float64: index id of the last draft | 1 if a partition could not be allocated |
  *
- * All methods need the shard's latch, and draw from the budget of the context. Their cost follows the parts that have a
- * key, not all parts.
+ * All methods require the shard's latch and charge the context's budget. The cost of indexing a key depends on the
+ * partitions whose prefixes match it, not on the total number of partitions.
  */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -28,7 +28,7 @@ const ROOT_BYTES = 48;
 /** A step holds the latch for about this long, unless one document takes longer. */
 export const STEP_MS = 0.4;
 const RELEASED_PER_STEP = 32;
-/** What the shortest document takes in one part. */
+/** The minimum work charged for indexing a key in one partition. */
 const WORK_PER_PART = 2048;
 /** Ordinary writes leave up to this many keys in the queue. */
 const MAX_SMALL_LAG = 256;
@@ -43,7 +43,7 @@ export function isFilling({ index }: Keyspace): boolean {
 
 const all = new WeakMap<Keyspace, ShardIndexes>();
 
-/** Returns this thread's object for a shard. The first call creates it, and it keeps the `ctx` of that call. */
+/** Returns this thread's `ShardIndexes` for a shard. The first call creates it, and it retains that call's `ctx`. */
 export function indexesOf(ctx: CommandContext, shard: number): ShardIndexes {
   const ks = ctx.spaces[shard];
   let indexes = all.get(ks);
@@ -51,18 +51,18 @@ export function indexesOf(ctx: CommandContext, shard: number): ShardIndexes {
   return indexes;
 }
 
-/** One thread's view of a shard's parts. Get it by `indexesOf`. */
+/** One thread's view of a shard's partitions. Obtain it with `indexesOf`. */
 export class ShardIndexes {
   readonly shard: number;
   readonly keys: KeyIndex;
   readonly tools: PartTools;
   private readonly ks: Keyspace;
   private readonly store: ScriptStore;
-  /** The parts by the id of their index, as of the last `follow`. */
+  /** The partitions by index id, as of the last `syncWithCatalog`. */
   private parts = new Map<number, IndexPart>();
-  /** This thread's work on the draft with this serial number. */
+  /** This thread's in-progress tokenization of the draft with the serial number `serial`, or null. */
   private splitting: { part: IndexPart; serial: number; steps: Generator<void, void, void> } | null = null;
-  /** The state of the shard for which `parts` was made. */
+  /** The shard state for which `parts` was built, used to detect that it is stale. */
   private knownResets = -1;
   private knownSerial = -1;
   private knownEntries: Catalog['entries'] | null = null;
@@ -79,13 +79,17 @@ export class ShardIndexes {
       this.dropKey({ hash: ks.hasher.hash(buf, 0, buf.length), buf, start: 0, end: buf.length });
   }
 
-  /** Returns the part of an index, or undefined if it is dropped or there is no memory for it. Call `follow` first. */
+  /**
+   * Returns the partition of an index, or undefined if the index was dropped or its partition could not be allocated.
+   * Call `syncWithCatalog` first.
+   */
   part(id: number): IndexPart | undefined {
     return this.parts.get(id);
   }
 
   /**
-   * Creates the parts of new indexes, and drops those of others. After a reset of the KeyIndex all parts begin anew.
+   * Creates partitions for new indexes and drops the partitions of removed indexes. After a reset of the KeyIndex, all
+   * partitions are recreated empty.
    */
   follow(): void {
     const { keys, tools } = this;
@@ -150,7 +154,7 @@ export class ShardIndexes {
       else push(ROOT.parts, part);
     }
     for (const part of old.values()) {
-      // A reset has taken back all charges.
+      // Refund the memory rules, unless a reset has already cleared all charges.
       if (wasFollowing && keys.isFollowing) tools.uncharge(part);
       push(ROOT.dropped, part);
     }
@@ -164,12 +168,17 @@ export class ShardIndexes {
     return serial;
   }
 
-  /** Returns true if the step that indexes keys must end now. */
+  /**
+   * Returns true if the current indexing step must end, because its work budget is spent or it must wait for evictions.
+   */
   mustPause(): boolean {
     return this.tools.budget.needsPause() || this.tools.awaitsEviction();
   }
 
-  /** Does one step for the open draft. Returns false if there is none. No other draft opens until then. */
+  /**
+   * Runs one step of the shard's open draft. Returns false if there is none. No other draft may be opened while this
+   * returns true.
+   */
   continueDraft(nowMs: number): boolean {
     this.forgetEndedSplitting();
     const part = this.parts.size === 0 ? undefined : this.parts.get(this.tools.double(this.keys.root, DRAFT_ID));
@@ -183,14 +192,14 @@ export class ShardIndexes {
     return true;
   }
 
-  /** Another thread may have finished or cancelled the draft. */
+  /** Discards this thread's tokenization state if another thread has finished or cancelled the draft. */
   private forgetEndedSplitting(): void {
     if (this.splitting === null) return;
     const { part, serial } = this.splitting;
     if (part.draft.serial !== serial || part.draft.phase !== PHASE.splitting) this.splitting = null;
   }
 
-  /** Returns the parts whose prefixes a key has. */
+  /** Returns the partitions of the indexes whose prefixes match the key. */
   private partsOf({ buf, start, end }: Key): IndexPart[] {
     const parts: IndexPart[] = [];
     for (const { id } of this.catalog.prefixes.ownersOf(buf, start, end)) {
@@ -200,7 +209,7 @@ export class ShardIndexes {
     return parts;
   }
 
-  /** Returns true if that has opened a draft. */
+  /** Reindexes a key in one partition. Returns true if that opened a draft. */
   private reindex(part: IndexPart, key: Key, nowMs: number): boolean {
     part.reindex(key, nowMs);
     if (part.draft.phase === PHASE.closed) return false;
@@ -209,9 +218,9 @@ export class ShardIndexes {
   }
 
   /**
-   * Reindexes the oldest of the changed keys in some of its parts, or continues a draft that must be done first. There
-   * must be a changed key. The parts go by their serial numbers, which all threads agree on, so the last one that is
-   * done says where to go on.
+   * Reindexes the oldest queued key in as many of its partitions as the step allows, or first continues an open draft.
+   * The queue must not be empty. Partitions are processed in order of serial number, which all threads agree on, so the
+   * last completed serial number records where to resume.
    */
   takeChangedKey(nowMs: number): void {
     if (this.continueDraft(nowMs)) return;
@@ -225,7 +234,7 @@ export class ShardIndexes {
     });
   }
 
-  /** Lets an incomplete part look for the keys that it lacks. */
+  /** Restarts the build of an incomplete partition, which scans the keyspace for the keys that it is missing. */
   buildAgain(part: IndexPart): void {
     part.set(PART.state, PART_STATE.building);
     part.set(PART.cursor, 0);
@@ -233,8 +242,8 @@ export class ShardIndexes {
   }
 
   /**
-   * Indexes more keys, until `isLate` says so, for parts that are being built and have the same cursor. They share one
-   * scan.
+   * Continues the keyspace scan that builds `parts`, until `isLate` returns true. The partitions must have the same
+   * scan cursor, because they share one scan.
    */
   buildSome(parts: readonly IndexPart[], nowMs: number, isLate: () => boolean): void {
     if (this.continueDraft(nowMs)) return;
@@ -247,7 +256,7 @@ export class ShardIndexes {
     };
     do {
       const next = this.ks.scan(0, cursor, visit);
-      // The next call goes on in the bucket that was cut.
+      // Do not advance the cursor, so that the next call rescans the interrupted bucket.
       if (isCut) break;
       cursor = next;
       isComplete = cursor === 0;
@@ -266,16 +275,20 @@ export class ShardIndexes {
     ks.key(entry);
     const key = { hash: ks.hashOf(entry), buf: ks.kBuf, start: ks.kStart, end: ks.kEnd };
     for (const part of this.partsOf(key)) {
-      // A key that the part has is up to date, or in the queue.
+      // A key that is already in the partition is either up to date or queued for reindexing.
       if (!group.has(part) || typeOfKeys(part.index) !== type || !isBuilding(part) || part.find(key) !== 0) continue;
       if (this.reindex(part, key, nowMs)) return true;
-      // An expired key leaves nothing in the part, so the next step would end at the same place.
+      // Pause only after making progress. An expired key leaves nothing in the partition, so pausing at it would make
+      // every later step stop at the same key.
       if (isLate() && (part.find(key) !== 0 || !isBuilding(part))) return true;
     }
     return false;
   }
 
-  /** Does one step of the work that no query waits for. Returns true if there is more that can be done at once. */
+  /**
+   * Runs one step of background work: freeing dropped partitions, indexing queued keys, and building new partitions.
+   * Returns true if more work can be done immediately.
+   */
   maintain(nowMs: number, uptimeMs: () => number): boolean {
     const { keys, tools } = this;
     const beganMs = uptimeMs();
@@ -289,7 +302,7 @@ export class ShardIndexes {
       if (keys.pending > 0) this.takeChangedKey(nowMs);
       else if (building.length > 0) {
         this.buildSome(building, nowMs, isLate);
-        // It has used up the step, or the parts are ready.
+        // Either the build used up this step, or these partitions are ready and others may still need building.
         return true;
       } else {
         this.freeUnused();
@@ -299,7 +312,10 @@ export class ShardIndexes {
     return true;
   }
 
-  /** Returns parts that are being built and have the same cursor. It also notes when new parts were first seen. */
+  /**
+   * Returns a group of partitions that are being built and share a scan cursor. Also initializes the last-use time of
+   * new partitions to `uptimeMs`.
+   */
   private nextToBuild(uptimeMs: number): IndexPart[] {
     const { keys, tools } = this;
     if (keys.root === 0 || tools.word(keys.root, ROOT.mayBuild) === 0) return [];
@@ -317,8 +333,8 @@ export class ShardIndexes {
   }
 
   /**
-   * Returns when a query has last used an index, or else when it was built, as an uptime. It is Infinity if that is not
-   * known yet.
+   * Returns the uptime at which a query last used an index in this shard, or else at which maintenance first saw its
+   * partition. Returns Infinity if neither has happened.
    */
   lastUseMs(id: number): number {
     this.follow();
@@ -330,7 +346,7 @@ export class ShardIndexes {
     for (const part of this.partsOf(key)) part.remove(part.find(key));
   }
 
-  /** Frees some of a dropped part. Returns false if there is none. */
+  /** Runs one step of freeing a dropped partition. Returns false if there is none to free. */
   private freeSome(): boolean {
     const { keys, tools } = this;
     const part = keys.root && tools.word(keys.root, ROOT.dropped);

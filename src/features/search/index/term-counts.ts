@@ -1,17 +1,17 @@
-/** Counts how often one document has each term in each field. It makes no object or string per word. */
+/** Counts the term frequencies of one document per field, without allocating an object or string per token. */
 
 const FIRST_CAPACITY = 1024;
 
-/** A table for one document after another: `clear`, `add` for each occurrence, and then `sort`. */
+/** A reusable term frequency table. For each document, call `clear`, then `add` for each occurrence, then `sort`. */
 export class TermCounts {
-  /** The number of pairs of a term and a field. The three arrays have them by position. */
+  /** The number of distinct (term, field) pairs. `terms`, `fields` and `counts` are parallel arrays of this length. */
   size = 0;
   terms = new Int32Array(FIRST_CAPACITY);
   fields = new Int32Array(FIRST_CAPACITY);
   counts = new Int32Array(FIRST_CAPACITY);
-  /** After `sort` it has two words for each rank: the position, and the term. */
+  /** After `sort`, contains two words per rank: the position in the parallel arrays, and the term. */
   private order = new Int32Array(2 * FIRST_CAPACITY);
-  /** A hash table with linear probing. A slot has a position plus 1, or 0. */
+  /** A hash table with linear probing. Each slot contains a position plus 1, or 0 if it is free. */
   private slots = new Int32Array(2 * FIRST_CAPACITY);
 
   clear(): void {
@@ -41,7 +41,7 @@ export class TermCounts {
       order[2 * i] = i;
       order[2 * i + 1] = terms[i];
     }
-    // As one integer of 64 bits, a pair has its term in the high half.
+    // Sort the pairs as 64-bit integers, in which the term is the high half.
     if (size > 1) new BigInt64Array(order.buffer, 0, size).sort();
   }
 

@@ -1,24 +1,24 @@
 /**
- * Splits texts into words and tags. All texts are latin1, so a letter beyond ASCII is several characters, all of which
- * belong to words.
+ * The tokenizer, which splits texts into words and tags. All strings are latin1, so a non-ASCII character is several
+ * bytes, all of which count as word bytes.
  */
 import { type Field, lowerCase } from '../definitions/schema.ts';
 
 const BACKSLASH = 92;
 
-/** Has 1 for each byte that belongs to words. */
+/** A lookup table with a 1 for each byte that can be part of a word. */
 export const IS_WORD_BYTE = Uint8Array.from(
   { length: 256 },
   (_, byte) => +/[\w\x80-\xff]/.test(String.fromCharCode(byte)),
 );
 
-/** Gets a word or tag, which is text[start, end). */
+/** Receives one token, text[start, end). */
 export type TermVisitor = (text: string, start: number, end: number) => void;
 
 /**
- * Visits the words of a text in lower case that begin in [from, to), with the stop words. A backslash makes the next
- * character part of the word. `to` is at most the length plus 1. Returns the `from` of the next call, which is beyond
- * the length at the end.
+ * Visits the words, including stop words, that start in text[from, to). `text` must already be lower case, and `to` at
+ * most its length plus 1. A backslash makes the next character part of the word. Returns the `from` for the next call,
+ * which exceeds the length once the text is exhausted.
  */
 export function eachWordRange(text: string, from: number, to: number, visit: TermVisitor): number {
   let at = from;
@@ -46,12 +46,15 @@ export function eachWord(original: string, visit: (word: string) => void): void 
   eachWordRange(lower, 0, lower.length + 1, (text, start, end) => visit(text.slice(start, end)));
 }
 
-/** Replaces each backslash and the character behind it by that character. A single backslash at the end stays. */
+/** Removes backslash escapes: `\x` becomes `x`. A lone trailing backslash is kept. */
 export function unescaped(text: string): string {
   return text.replace(/\\(.)/gs, '$1');
 }
 
-/** Returns a text without the white space of ASCII at its ends. `trim` would also cut the byte 0xa0 off a letter. */
+/**
+ * Trims ASCII whitespace. `String.trim` would also remove the byte 0xa0, which can be the last byte of a UTF-8
+ * character.
+ */
 export function trimmed(text: string): string {
   const isSpace = (at: number): boolean => ' \t\r\n'.includes(text[at]);
   let [start, end] = [0, text.length];
@@ -60,12 +63,12 @@ export function trimmed(text: string): string {
   return text.slice(start, end);
 }
 
-/** Returns a tag as the index has it. */
+/** Normalizes a tag as the index stores it: lower case unless the field is CASESENSITIVE. */
 export function normalTag(field: Field, tag: string): string {
   return field.flags.has('CASESENSITIVE') ? tag : lowerCase(tag);
 }
 
-/** Works like `eachWordRange` for the tags of a text. */
+/** Like `eachWordRange`, but splits at the field's separator and visits the trimmed, normalized tags. */
 export function eachTag(field: Field, text: string, from: number, to: number, visit: (tag: string) => void): number {
   let start = from;
   while (start < to) {

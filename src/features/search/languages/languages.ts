@@ -1,4 +1,7 @@
-/** The languages of indexes and queries, which differ only in their stems. All texts are UTF-8 bytes as latin1. */
+/**
+ * The languages of indexes and queries, which differ only in their stemmer. All strings are UTF-8 bytes represented as
+ * latin1.
+ */
 import { isUtf8 } from 'node:buffer';
 import { stem as englishStem } from 'porter2';
 import { notSupported } from '../search-error.ts';
@@ -6,8 +9,8 @@ import type { Words } from '../words.ts';
 import { loadStemmer } from './load-stemmer.ts';
 
 /**
- * The module of @orama/stemmers for each language. English is not among them, because the package has Porter's older
- * algorithm for it, and Redis has that of Snowball.
+ * The @orama/stemmers module for each language. English is excluded, because that package implements the original
+ * Porter algorithm for it, whereas Redis uses Snowball's Porter2.
  */
 export const STEMMER_MODULES: ReadonlyMap<string, string> = new Map([
   ...`arabic armenian danish dutch finnish french german greek hungarian indonesian irish italian lithuanian nepali
@@ -17,12 +20,12 @@ export const STEMMER_MODULES: ReadonlyMap<string, string> = new Map([
   ['hindi', 'indian'],
 ]);
 
-/** Shorter words of documents are not stemmed, as in Redis. */
+/** As in Redis, document words shorter than this are not stemmed. */
 const MIN_STEMMED_BYTES = 4;
-/** A longer word is one of no language, and the time of a stem stays bounded. */
+/** Longer words are not stemmed: they are not natural language, and the limit bounds the stemming time. */
 const MAX_STEMMED_BYTES = 96;
 
-/** Its methods take words in lower case. */
+/** A language and its stemmer. The methods expect lower-case words. */
 export class Language {
   readonly name: string;
   private readonly stem: (word: string) => string;
@@ -32,7 +35,7 @@ export class Language {
     this.stem = stem;
   }
 
-  /** Returns the stem that a word of a query looks for. */
+  /** Returns the stem of a query term. A word that is too long or not valid UTF-8 is returned unchanged. */
   queryStem(word: string): string {
     if (word.length > MAX_STEMMED_BYTES) return word;
     if (!/[\x80-\xff]/.test(word)) return this.bytesOfStem(word);
@@ -40,13 +43,13 @@ export class Language {
     return isUtf8(bytes) ? this.bytesOfStem(bytes.toString()) : word;
   }
 
-  /** Returns the stem by which a word of a document is found. */
+  /** Returns the stem under which a document's word is indexed. A short word is returned unchanged. */
   documentStem(word: string): string {
     return word.length < MIN_STEMMED_BYTES ? word : this.queryStem(word);
   }
 
   private bytesOfStem(letters: string): string {
-    // An empty stem would find the empty fields.
+    // Fall back to the word if its stem is empty, because an empty stem would match empty fields.
     const stem = this.stem(letters) || letters;
     return /[\x80-\uffff]/.test(stem) ? Buffer.from(stem).toString('latin1') : stem;
   }
@@ -55,7 +58,10 @@ export class Language {
 export const ENGLISH = new Language('english', englishStem);
 const loaded = new Map([[ENGLISH.name, ENGLISH]]);
 
-/** Takes the name of a language, and loads its stemmer. Throws SearchError if there is none. */
+/**
+ * Consumes a language name and returns that language, loading its stemmer on first use. Throws SearchError if the
+ * language is not supported.
+ */
 export function takeLanguage(words: Words): Language {
   const name = words.next('LANGUAGE').slice(0, 100).toLowerCase();
   const known = loaded.get(name);

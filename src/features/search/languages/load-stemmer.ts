@@ -1,9 +1,7 @@
-/**
- * Loads a Snowball stemmer when it is first needed. The library for programs replaces this module (build-library.ts).
- */
+/** Loads a Snowball stemmer lazily. The build of the embeddable library replaces this module (build-library.ts). */
 import { createRequire } from 'node:module';
 
-/** `name` is that of the package's module. It does not use `import()`, because a command cannot wait. */
+/** Loads the @orama/stemmers module `name` synchronously, because a command handler cannot await `import()`. */
 export function loadStemmer(name: string): typeof import('@orama/stemmers/german') {
   return createRequire(import.meta.url)(`@orama/stemmers/${name}`);
 }

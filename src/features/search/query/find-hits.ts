@@ -1,4 +1,6 @@
-/** Turns the matches of a query into hits with their fields: all of them, or the best by some order. */
+/**
+ * Turns the matches of a query into hits with loaded fields: either all matches, or the top matches in a given order.
+ */
 
 import { isSingular } from '../../json/path/path-syntax.ts';
 import { Nearest } from '../../vectors/nearest.ts';
@@ -11,15 +13,15 @@ import { type LoadQuota, QuotaExceeded, type ReplyRange, withLoadQuota } from '.
 import { type MatchSink, ShardWalk } from './shard-walk.ts';
 import type { Query, VectorQuery } from './syntax.ts';
 
-/** What a hit and each of its fields take in the heap, besides their texts. */
+/** The estimated heap overhead of a hit and of each of its fields, excluding string contents. */
 const HIT_BYTES = 320;
 const FIELD_BYTES = 96;
 /**
- * A step copies the fields of at most about this many hits. It cannot end among them, so they wait for its end only if
- * they are few and plain.
+ * A step ends once about this many hits are waiting for their fields to be loaded. That loading cannot be interrupted,
+ * so it is deferred to the end of the step only if few fields with singular paths are requested.
  */
 const LOADS_PER_STEP = 64;
-/** A step that passes its hits on ends once it has loaded this many bytes. */
+/** In `eachHit`, a step ends once it has loaded this many bytes. */
 const LOADED_BYTES_PER_STEP = 2 ** 20;
 const FEW_FIELDS = 16;
 const SORTED_PER_STEP = 1024;
@@ -30,20 +32,21 @@ export interface HitContents {
   /** True for all fields of a hash, or the whole document as `$`. */
   readonly loadsAll: boolean;
   readonly withScores: boolean;
-  /** True if the hits have only the distances that `fields` names. */
+  /** If true, a hit contains only the vector distances that `fields` names, rather than all of them. */
   readonly omitsDistances?: boolean;
 }
 
 export interface Hit {
   readonly key: string;
   readonly score: number;
-  /** Absent fields are left out. */
+  /** The loaded fields by name. Fields that the document lacks are omitted. */
   readonly fields: Map<string, string>;
 }
 
 /**
- * A field of the schema or a distance, with a direction. Hits without the value come last. Ties go by key in the same
- * direction: LangGraph sorts its checkpoints by a time in milliseconds, and their keys ascend within one.
+ * A sort order: a schema field or a vector distance, and a direction. Hits without a value come last. Ties are broken
+ * by key in the same direction, because LangGraph sorts its checkpoints by a millisecond timestamp, and their keys
+ * ascend within one millisecond.
  */
 export interface HitOrder {
   readonly by: Field | VectorQuery;
@@ -51,19 +54,22 @@ export interface HitOrder {
 }
 
 export interface RankedHit extends Hit {
-  /** It is null without an order, or if the document lacks the value. */
+  /** The value to sort by. Null if there is no sort order or the document lacks the value. */
   readonly sortKey: number | string | null;
-  /** False if the LoadQuota had no room for its fields. */
+  /** False if the hit's fields were not loaded because they did not fit in the LoadQuota. */
   isLoaded: boolean;
 }
 
 interface Candidate extends RankedHit {
-  /** What the heap orders by first. */
+  /**
+   * The heap's primary sort key, where lower is better: the vector distance, the negated score, or the rank of the sort
+   * key.
+   */
   distance: number;
-  /** Its block, until the fields are loaded. */
+  /** The document's block. Valid only during the step that found the hit, in which its fields are loaded. */
   doc: number;
   reservedBytes: number;
-  /** What it counts in the LoadQuota. */
+  /** The bytes that this hit has charged to the LoadQuota. */
   loadedBytes: number;
 }
 
@@ -72,8 +78,8 @@ function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
 }
 
 /**
- * Copies the fields of a document, and returns the bytes of their names and values. `reserve` gets the heap bytes of
- * each field. Throws the errors of `quota`.
+ * Loads a document's fields into `hit`, and returns the total length of their names and values. `reserve` is called
+ * with the heap usage of each field. Throws the errors of `quota`.
  */
 function load(
   walk: ShardWalk,
@@ -103,7 +109,7 @@ function load(
     for (const vector of query.distances) set(vector.distanceName!, distanceText(vector));
   if (wanted.fields.length === 0 && !wanted.loadsAll) return bytes;
   const reader = readerOf(walk, doc);
-  // The value alone is checked, because it may replace a field of the same name.
+  // Check only the value's own size, not the running total, because it may replace a field of the same name.
   reader.beforeLongCopy = (valueBytes) => {
     quota?.check(hit.key, valueBytes);
     walk.call.budget.hold(valueBytes);
@@ -120,8 +126,9 @@ function load(
 }
 
 /**
- * Gives `take` each hit, in no certain order, except that those of KNN come nearest first. It may run under a latch, so
- * it must be quick, and it reserves what it keeps. Hits outside `range` may lack their fields.
+ * Calls `take` for each hit, in unspecified order, except that KNN hits come nearest first. `take` may run under a
+ * latch, so it must be fast, and it must charge the budget for what it retains. Hits outside `range` may lack their
+ * fields.
  */
 export function* eachHit(
   call: SearchCall,
@@ -166,8 +173,8 @@ export function* eachHit(
 }
 
 /**
- * Returns the number of matches, and the first `count` of them. Without an order, the nearest or those with the highest
- * scores come first.
+ * Returns the total number of matches and the top `count` hits. Without an `order`, KNN hits are ranked by distance and
+ * other hits by descending score.
  */
 export function* bestHits(
   call: SearchCall,
@@ -196,8 +203,8 @@ export function* bestHits(
 }
 
 /**
- * Returns the hits in their order. A key that was deleted and created again during the query may have come twice, and
- * stays once.
+ * Empties the heap and returns its hits, best first. Removes duplicates, which arise if a key is deleted and recreated
+ * during the query.
  */
 function* drain(heap: Nearest<Candidate>): Steps<Candidate[]> {
   const hits: Candidate[] = [];
@@ -226,7 +233,9 @@ function tieBreak(order: HitOrder | null): (a: RankedHit, b: RankedHit) => numbe
 
 const NO_FIELDS = new Map<string, string>();
 
-/** Keeps the best matches. It copies the fields of those that are still among them when their step ends. */
+/**
+ * Collects the top `count` matches. It loads the fields of the matches that are still in the top when their step ends.
+ */
 class BestHits implements MatchSink {
   readonly heap: Nearest<Candidate>;
   total = 0;
@@ -315,7 +324,7 @@ class BestHits implements MatchSink {
       hit.isLoaded = true;
       this.quota.add(hit.key, hit.loadedBytes);
     } catch (error) {
-      // If the reply needs this hit, `withLoadQuota` runs the query again.
+      // Leave the hit unloaded. If the reply needs it, `withLoadQuota` reruns the query.
       if (!(error instanceof QuotaExceeded)) throw error;
     }
   }

@@ -1,26 +1,26 @@
-/** Which fields a hit has, and how they are read. All texts are latin1. */
+/** Resolves and reads the fields that a query returns for each hit. All strings are latin1. */
 import type { Path } from '../../json/path/path-syntax.ts';
 import { type Field, type IndexDefinition, jsonPathOf } from '../definitions/schema.ts';
 import type { KeyReader } from '../index/key-reader.ts';
 import type { SearchCall } from '../search-call.ts';
 
-/** This field of a hit is its key. */
+/** The name of the pseudo field that contains a hit's key. */
 export const KEY_FIELD = '__key';
 
 export interface LoadedField {
-  /** Its name in the hit. */
+  /** The name under which the hit returns the field. */
   readonly name: string;
-  /** The field of a hash, or the name of a distance. */
+  /** The hash field or JSONPath to read, or the name of a vector distance. */
   readonly source: string;
-  /** It is null for a hash, and for a name that stands for nothing in a document. */
+  /** The parsed path. Null in a hash index, and for a name that is neither a JSONPath nor a schema field. */
   readonly jsonPath: Path | null;
-  /** The field of the schema by whose name it was asked for, if any. */
+  /** The schema field, if the request named one. */
   readonly field?: Field;
 }
 
 /**
- * `nameOrPath` is a field of the schema, another field of the hashes, or a JSON path. Throws SearchError if a path is
- * wrong.
+ * Resolves a field to load. `nameOrPath` is a schema field, any other hash field, or a JSONPath. Throws SearchError if
+ * a path is invalid.
  */
 export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, name = nameOrPath): LoadedField {
   const field = index.field(nameOrPath);
@@ -29,12 +29,15 @@ export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, n
   return { name, source: nameOrPath, jsonPath: isPath ? jsonPathOf(nameOrPath, budget) : null };
 }
 
-/** Returns a field as a reply shows it, or null if it is missing. A JSON document has only fields with a path. */
+/**
+ * Returns a field's value formatted for a reply, or null if it is missing. In a JSON index, a field without a path is
+ * always missing.
+ */
 export function loadField(index: IndexDefinition, reader: KeyReader, { source, jsonPath }: LoadedField): string | null {
   return index.isJson && jsonPath === null ? null : reader.text(source, jsonPath);
 }
 
-/** Formats a number with 12 digits, as Redis shows distances and sort keys. */
+/** Formats a number with `digits` significant digits, as Redis formats distances and sort keys. */
 export function numberText(value: number, digits = 12): string {
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
   return String(Number(value.toPrecision(digits)));

@@ -1,28 +1,32 @@
 /**
- * Keeps the fields that a ranked query loads near the output limit of its client.
+ * Bounds the field data that a ranked query loads to roughly the client's output limit.
  *
- * A hit's fields are loaded while its shard is latched, before it is known whether the hit will be in the reply. So
- * fields beyond the limit do not prove that the reply is too long. The query then finishes its ranking without loading,
- * and runs again knowing the keys of the reply. Each result comes from one pass, so each hit is a version that matched.
+ * A hit's fields are loaded while its shard's latch is held, before it is known whether the hit will be in the reply.
+ * Exceeding the limit therefore does not prove that the reply is too long. In that case the query finishes ranking
+ * without loading more fields, and then runs again with the keys of the reply known. The result always comes from a
+ * single pass, so each hit is a version of the document that matched.
  */
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../search-call.ts';
 
 const MIN_QUOTA_BYTES = 2 ** 20;
-/** Concurrent writes can change the keys of the reply again. A quota that grows by this factor ends the retries. */
+/**
+ * Concurrent writes can change the reply's keys between passes. Each further pass multiplies the quota by this factor,
+ * so that the retries terminate.
+ */
 const QUOTA_GROWTH = 4;
 const WORK_PER_HIT = 32;
 
-/** Ends the loading of a hit that may not be needed. */
+/** Thrown to abort loading a hit that exceeds the quota and may not be needed for the reply. */
 export class QuotaExceeded extends Error {}
 
-/** The bytes of field names and values that one pass has loaded. */
+/** Tracks the bytes of field names and values that one pass has loaded. */
 export class LoadQuota {
-  /** The keys that the previous pass has selected for the reply, with the most bytes that were loaded of each. */
+  /** The keys that the previous pass selected for the reply, each with the largest size loaded for it in this pass. */
   private readonly selected: Map<string, number>;
   private readonly checkSelected: (bytes: number) => void;
   private selectedBytes = 0;
-  /** What remains for the other keys. It is -Infinity once a hit has not fitted. */
+  /** The remaining quota for keys that are not selected. Becomes -Infinity once a hit does not fit. */
   private freeBytes: number;
 
   /** Without arguments there is no limit. */
@@ -40,7 +44,10 @@ export class LoadQuota {
     return this.freeBytes >= 0 || this.selected.has(key);
   }
 
-  /** Returns true if a hit may grow to `bytes`. For a selected key it throws the error of the reply limit instead. */
+  /**
+   * Returns true if the fields of a hit may grow to `bytes`. A selected key is always admitted, unless the reply limit
+   * is exceeded, which throws.
+   */
   admits(key: string, bytes: number): boolean {
     const counted = this.selected.get(key);
     if (counted !== undefined) this.checkSelected(this.selectedBytes - counted + bytes);
@@ -48,7 +55,7 @@ export class LoadQuota {
     return this.mayLoad(key);
   }
 
-  /** Works like `admits`, but throws QuotaExceeded in place of returning false. */
+  /** Like `admits`, but throws QuotaExceeded instead of returning false. */
   check(key: string, bytes: number): void {
     if (!this.admits(key, bytes)) throw new QuotaExceeded();
   }
@@ -63,7 +70,7 @@ export class LoadQuota {
     }
   }
 
-  /** Returns the bytes of a hit that a better hit has displaced. */
+  /** Refunds the bytes of a hit that a better hit has displaced. */
   remove(key: string, bytes: number): void {
     if (!this.selected.has(key)) this.freeBytes += bytes;
   }
@@ -78,8 +85,8 @@ export interface ReplyRange {
 }
 
 /**
- * Runs `search`, whose hits come best first, until all hits in `range` are loaded, and returns its last result. A null
- * range loads all hits. Throws the error of the reply limit.
+ * Repeats `search`, which must return its hits best first, until all hits in `range` are loaded, and returns the last
+ * result. A null `range` loads all hits in one pass. Throws if the reply limit is exceeded.
  */
 export function* withLoadQuota<Result extends { hits: readonly { key: string; isLoaded: boolean }[] }>(
   budget: Budget,

@@ -1,6 +1,6 @@
 /**
- * The nodes of a query, bound to the terms of one part. A matcher is valid until the part changes. Its `test` decides,
- * from the block of a document; `collect` only says which documents are worth a test.
+ * A query node bound to the terms of one partition. A matcher is valid until the partition changes. `test` decides from
+ * a document's block whether it matches; `collect` only supplies candidates to test.
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -17,49 +17,61 @@ import type { CircleNode, Node, PatternNode, RangeNode, Scope, VectorQuery, Word
 
 export interface Matcher {
   /**
-   * The most documents that `collect` gives in all. If it is Infinity, each document must be tested, and `collect` must
-   * not be called.
+   * An upper bound on the number of candidates that `collect` produces. If it is Infinity, every document must be
+   * tested, and `collect` must not be called.
    */
   readonly size: number;
-  /** Appends numbers in [from, to), among which are those of all matches, in any order and perhaps repeated. */
+  /**
+   * Appends candidate doc ids in [from, to) to `out`: a superset of the matches, in any order and possibly with
+   * duplicates.
+   */
   collect(from: number, to: number, out: number[]): void;
   test(doc: number): boolean;
 }
 
-/** A matcher of terms. */
+/** A matcher for a set of terms. */
 export interface TermMatcher extends Matcher {
-  /** Returns how often the document has them, each time with the weight of its field. */
+  /** Returns the terms' total frequency in the document, with each occurrence weighted by its field's WEIGHT. */
   frequency(doc: number): number;
 }
 
-/** Says whether an occurrence of a wanted term in a field is a match. */
+/** Returns true if an occurrence of a query term in this field counts as a match. */
 type Counts = (term: number, field: number) => boolean;
 
 const UNKNOWN = Number.POSITIVE_INFINITY;
-/** Beyond these sizes a prefix or a range does not say where to look, because each step would read all of it. */
+/**
+ * A pattern with this many expansions, or a larger numeric range, supplies no candidates, because every step would have
+ * to read all of it. Every document is tested instead.
+ */
 const MAX_EXPANSIONS = 512;
 const MAX_RANGE_SIZE = 8192;
-/** Fewer terms are looked for one by one in a document. */
+/** Up to this many terms are looked up in a document by binary search. For more, the document's terms are scanned. */
 const FEW_TERMS = 8;
 const MAX_REMEMBERED_TERMS = 2 ** 16;
-/** A query can look at the same document thousands of times, so each look counts. */
+/**
+ * The work charged per item examined. Every access is charged, because a query can examine the same document thousands
+ * of times.
+ */
 const WORK = { term: 4, number: 2, vector: 64, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
-/** A document with more terms or numbers, or a term with more bytes, allows more work. */
+/** A document with more terms or numbers than this, or a term with more bytes, raises the budget's work limit. */
 const MANY_ITEMS = 1024;
 
-/** No byte is this character, so it cannot be part of a word. */
+/** The word separator for phrase matching. It is outside latin1, so it cannot occur in a word. */
 const GAP = String.fromCodePoint(256);
 
 const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
 
-/** Makes the matchers of one part. They draw from `budget`; `nowMs` is the unix time by which keys have expired. */
+/**
+ * Binds query nodes to matchers for one partition. The matchers charge `budget`. `nowMs` is the Unix time used for
+ * expiry checks.
+ */
 export class Binder {
-  /** The matchers of words and patterns. */
+  /** The matcher of each word and pattern node, for the scorers. */
   readonly bound = new Map<Node, TermMatcher>();
   private readonly part: IndexPart;
   private readonly nowMs: number;
   private readonly budget: Budget;
-  /** The words of the document that was last searched for a phrase. */
+  /** A cache of the tokenized fields of the document most recently tested for a phrase. */
   private split = { doc: 0, byField: new Map<Field, string[]>() };
 
   constructor(part: IndexPart, nowMs: number, budget: Budget) {
@@ -120,12 +132,16 @@ export class Binder {
     const counts = (term: number, field: number): boolean =>
       isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM'));
     if (stem === null) return this.ofTerms([exact], counts);
-    // The stem of a stem may be another one, and the query may have another language than the index.
+    // Also look up the stem as a literal term: stemming is not idempotent, and the query's language may differ from the
+    // index's.
     const spelled = stem === text ? [exact] : [exact, dictionary.find(root, TEXT_SPACE, stem)];
     return this.ofTerms([...spelled, ...dictionary.withStem(root, stem, language)], counts);
   }
 
-  /** Returns the distance of a document's nearest vector, or NaN without one. It is a float32 except for FLOAT64. */
+  /**
+   * Returns the exact distance to the document's nearest vector, or NaN if it has none. The result is rounded to
+   * float32 unless the field's type is FLOAT64.
+   */
   distanceOf(doc: number, query: VectorQuery): number {
     const { field, vector } = query;
     const { numberType, metric } = field.vector!;
@@ -152,7 +168,10 @@ export class Binder {
     return least;
   }
 
-  /** Asks the present value of a document's key, which may have changed since it was indexed. */
+  /**
+   * Runs `ask` on the current value of a document's key, which may have changed since it was indexed. Returns false if
+   * the key is gone, has another type or contains an invalid value.
+   */
   private reading(doc: number, ask: (reader: KeyReader) => boolean): boolean {
     const { ks } = this.part.tools;
     const entry = this.part.entryOf(doc);
@@ -168,7 +187,10 @@ export class Binder {
     }
   }
 
-  /** Returns how often a document has its most frequent word, and all its words, each with the weight of its field. */
+  /**
+   * Returns the highest term frequency in a document and the sum of all its term frequencies, both weighted by field.
+   * TFIDF normalizes by these.
+   */
   frequencies(doc: number): { highest: number; sum: number } {
     const { docs, dictionary } = this.part.tools;
     const isWord: Counts = (term) => dictionary.spaceOf(term) === TEXT_SPACE;
@@ -185,7 +207,7 @@ export class Binder {
     return { highest, sum };
   }
 
-  /** Reads a document's key again, and visits its words in the order of the schema, without the stop words. */
+  /** Rereads and tokenizes a document's TEXT fields in schema order, and visits each word except stop words. */
   eachWordOf(doc: number, visit: (word: string, field: Field) => void): void {
     const { fields, stopWords } = this.part.index;
     this.budget.spend(fields.length * WORK.term);
@@ -212,7 +234,10 @@ export class Binder {
     return this.reading(doc, (reader) => searched.some((field) => this.wordsOf(doc, field, reader).some(isInText)));
   }
 
-  /** Returns each text of a field as its words between gaps. All phrases of a query share them. */
+  /**
+   * Returns each value of a field as its words joined and surrounded by GAP, without stop words. The result is cached
+   * for the query's other phrases.
+   */
   private wordsOf(doc: number, field: Field, reader: KeyReader): string[] {
     if (this.split.doc !== doc) this.split = { doc, byField: new Map() };
     const { stopWords } = this.part.index;
@@ -248,7 +273,10 @@ export class Binder {
     };
   }
 
-  /** Terms that are 0 are left out. */
+  /**
+   * Returns a matcher for documents that contain any of these terms. Handles that are 0 (not in the dictionary) are
+   * ignored.
+   */
   private ofTerms(found: readonly number[], counts: Counts): TermMatcher {
     const { docs, dictionary } = this.part.tools;
     const terms = new Set(found);
@@ -280,21 +308,24 @@ export class Binder {
     };
   }
 
-  /** Returns the occurrences of the term in word `at` times the weight of their field, or 0 if they do not count. */
+  /**
+   * Returns the frequency of the term at word index `at` times its field's weight, or 0 if `counts` rejects the
+   * occurrence.
+   */
   private weighed(doc: number, at: number, counts: Counts): number {
     const { docs } = this.part.tools;
     const field = docs.fieldAt(doc, at);
     return counts(docs.word(doc, at), field) ? docs.countAt(doc, at) * this.part.index.fields[field].weight : 0;
   }
 
-  /** Counts a loop over terms or numbers of a document. */
+  /** Charges the budget for a loop over `items` terms or numbers of a document. */
   private spendOn(doc: number, items: number, workPerItem: number): void {
     const { arena, docs } = this.part.tools;
     if (items > MANY_ITEMS) this.budget.allowFor(docs.keyOf(doc).hash, arena.blockBytes(doc));
     this.budget.spend(items * workPerItem);
   }
 
-  /** Returns a matcher that looks at all terms of a document. */
+  /** Returns a matcher that scans all terms of each document and supplies no candidates. */
   private byTerms(isWanted: (term: number) => boolean, counts: Counts): TermMatcher {
     const { docs } = this.part.tools;
     const test = (doc: number): boolean => {
@@ -351,7 +382,10 @@ export class Binder {
     return this.ofNumbers(field.number, latitude - degrees, latitude + degrees, fits);
   }
 
-  /** `fits` gets each value of the field, and the number behind it. It accepts none outside [min, max]. */
+  /**
+   * Returns a matcher for a numeric or GEO field. `fits` receives each value and the next stored value (the longitude,
+   * for GEO), and must reject values outside [min, max].
+   */
   private ofNumbers(field: number, min: number, max: number, fits: (value: number, next: number) => boolean): Matcher {
     const { tools } = this.part;
     const { docs, tree } = tools;
@@ -390,7 +424,8 @@ function isIn(scope: Scope, field: number): boolean {
 }
 
 function intersection(children: readonly Matcher[]): Matcher {
-  // The sort is stable, so a test that reads the key stays behind the others.
+  // Test the most selective child first. The sort is stable, so a phrase test, which rereads the key, stays after the
+  // others.
   const sorted = children.toSorted((a, b) => (a.size === b.size ? 0 : a.size - b.size));
   return { size: sorted[0].size, collect: sorted[0].collect, test: (doc) => sorted.every((child) => child.test(doc)) };
 }

@@ -1,4 +1,4 @@
-/** How a call gets the part of its index in a shard. */
+/** Gives a running command access to its index's partition in a shard, after bringing the partition up to date. */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { catalogOf } from '../definitions/catalog.ts';
@@ -10,14 +10,17 @@ import { IndexReplaced, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 
 const NO_MEMORY = 'OOM the index is incomplete, because there is not enough memory for it';
-/** Evictions can pause, for example during CLIENT PAUSE. */
+/** The maximum time to wait for evictions, which can be suspended, for example during CLIENT PAUSE. */
 const EVICTION_TIMEOUT_MS = 1000;
 
 function indexesIn({ ctx }: SearchCall, shard: number): ShardIndexes {
   return indexesOf(ctx, shard);
 }
 
-/** Returns the part, under the shard's latch. Throws IndexReplaced unless it is the one of the call's earlier steps. */
+/**
+ * Returns the call's partition in a shard whose latch is held. Throws IndexReplaced if it is not the partition that the
+ * call's earlier steps used, and SearchError if it could not be allocated.
+ */
 function partOf(call: SearchCall, shard: number): IndexPart {
   const indexes = indexesIn(call, shard);
   indexes.follow();
@@ -33,8 +36,8 @@ function partOf(call: SearchCall, shard: number): IndexPart {
 }
 
 /**
- * Takes the shard's latch, and returns the part once it has all writes so far: it is built, the keys that have changed
- * until now are read, and what has expired is removed. The latch is held until the caller's next `yield`.
+ * Acquires the shard's latch and returns the partition once it reflects all earlier writes: the build is complete, the
+ * keys queued so far are indexed, and expired data is removed. The latch stays held until the caller's next `yield`.
  */
 export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> {
   yield shard;
@@ -43,12 +46,12 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   const { end } = keys;
   let part = partOf(call, shard);
   indexes.recordUse(part, call.uptimeMs());
-  // There may be memory again.
+  // Retry the build of an incomplete partition, because memory may have become available.
   if (part.get(PART.state) === PART_STATE.incomplete) indexes.buildAgain(part);
   let endMs = call.uptimeMs() + STEP_MS;
   const isLate = (): boolean => indexes.mustPause() || call.uptimeMs() >= endMs;
   let awaitedDraft: number | undefined;
-  // A draft that opens later is that of a write that came after the call.
+  // Wait only for the first open draft seen. A later draft belongs to a write that arrived after this call.
   const awaitsDraft = ({ draft }: IndexPart): boolean =>
     draft.phase !== PHASE.closed && draft.serial === (awaitedDraft ??= draft.serial);
   for (;;) {
@@ -67,20 +70,20 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
 }
 
 /**
- * Ends a step that has indexed keys. The next one holds the same latch, and begins when evictions have caught up.
- * Throws SearchError.
+ * Yields after an indexing step, and resumes with the same shard's latch once evictions have caught up. Throws
+ * SearchError if they do not catch up within EVICTION_TIMEOUT_MS.
  */
 export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () => number): Steps {
   const endMs = uptimeMs() + EVICTION_TIMEOUT_MS;
   yield indexes.shard;
-  // No key is evicted during a transaction or script.
+  // Do not wait inside a transaction or script, during which no key is evicted.
   while (!ctx.isBatch && indexes.tools.awaitsEviction()) {
     if (uptimeMs() > endMs) throw new SearchError(NO_MEMORY);
     yield indexes.shard;
   }
 }
 
-/** Works like `currentPart` for a later step of the same call. It does not wait for newer writes. */
+/** Like `currentPartition`, for a later step of the same call. Does not wait for newer writes to be indexed. */
 export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
   yield shard;
   const part = partOf(call, shard);
@@ -88,7 +91,9 @@ export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
   return part;
 }
 
-/** Throws SearchError if the part has lost a document for lack of memory since `currentPart` returned it. */
+/**
+ * Throws SearchError if the partition has dropped a document for lack of memory since `currentPartition` returned it.
+ */
 export function checkComplete(part: IndexPart): void {
   if (part.get(PART.state) !== PART_STATE.ready) throw new SearchError(NO_MEMORY);
 }

@@ -1,9 +1,9 @@
 /**
- * Parses the query of FT.SEARCH and FT.AGGREGATE. In dialect 2 a space binds more tightly than `|`, and `-`, `~` and
- * `@field:` apply to one operand. In dialect 1 `|` binds more tightly, and those three also apply to the plain words
- * behind their operand.
+ * The recursive descent parser for the queries of FT.SEARCH and FT.AGGREGATE. In dialect 2, a space (AND) binds more
+ * tightly than `|`, and `-`, `~` and `@field:` apply to one operand. In dialect 1, `|` binds more tightly, and those
+ * three operators also apply to the plain words that follow their operand.
  *
- * A stop word has no node, so methods return null for what has only stop words.
+ * A stop word produces no node, so the methods return null for a subexpression that contains only stop words.
  */
 import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
@@ -18,10 +18,13 @@ import type { Node, Query, Scope, VectorQuery, WordNode } from './syntax.ts';
 import { tuneSearch } from './vector-options.ts';
 import { affixPattern, fuzzyPattern, type WordPattern, wildcardPattern } from './word-patterns.ts';
 
-/** A step looks up all terms of a query under the latch, and tests each document against all nodes. */
+/**
+ * The query size is limited because one step looks up all its terms under the latch, and tests each document against
+ * all nodes.
+ */
 const MAX_NODES = 4096;
 const MAX_TAGS = 32_768;
-/** Each of them is compared with hundreds of terms in one step. */
+/** The number of patterns is limited because each one is compared with hundreds of terms in a single step. */
 const MAX_PATTERNS = 128;
 const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
@@ -56,7 +59,7 @@ class QueryParser {
   private tags = 0;
   private patterns = 0;
   private depth = 0;
-  /** The number of `@field:` that apply to the present operand. */
+  /** The number of `@field:` modifiers that enclose the current operand. */
   private modifiers = 0;
 
   constructor(text: string, index: IndexDefinition, options: QueryOptions) {
@@ -116,7 +119,7 @@ class QueryParser {
     return joined('or', nodes);
   }
 
-  /** Reads what `-`, `~` or `@field:` applies to. */
+  /** Parses the operand of `-`, `~` or `@field:`. */
   private argument(scope: Scope): Node | null {
     const isAtText = (): boolean => this.peek() === '"' || this.in.isAtWord || this.in.isAtNumber;
     if (!this.isOld || !isAtText()) return this.operand(scope);
@@ -302,7 +305,7 @@ class QueryParser {
     return name;
   }
 
-  /** Reads the rest of `@field:({a}|{b})`, which is how LangChain asks for one of several tags. */
+  /** Parses the rest of `@field:({a}|{b})`, the form that LangChain generates to match any of several tags. */
   private tagLists(field: Field | null): Node {
     const lists = [this.tagList(field)];
     while (this.in.takes('|')) {
@@ -347,12 +350,16 @@ class QueryParser {
     return { ...this.unquotedTag(text.until('|}')), isOpenBefore };
   }
 
-  /** Resolves the escapes and the parameters of a tag. A parameter can stand for each of its words. */
+  /**
+   * Resolves the escapes and parameters of an unquoted tag, and detects a trailing `*`. Each word of the tag can be a
+   * parameter.
+   */
   private unquotedTag(raw: string): { tag: string; isOpenBehind: boolean } {
     const text = this.in;
     // `tag` is the result for raw[0, resolved).
     let [tag, resolved] = ['', 0];
-    // The end of the last character that is no plain space, and whether that is a plain star.
+    // The offset after the last character other than unescaped whitespace, and whether that character is an unescaped
+    // `*`.
     let end = 0;
     let isOpenBehind = false;
     for (let at = 0; at < raw.length; at++) {
@@ -461,7 +468,10 @@ class QueryParser {
     return nearest;
   }
 
-  /** Reads the attributes behind an opening brace, and returns the weight. */
+  /**
+   * Parses the query attributes after `=>{`, applies vector attributes to `vector`, and returns `$weight` (1 by
+   * default).
+   */
   private attributes(vector: VectorQuery | null): number {
     const text = this.in;
     let weight = 1;

@@ -1,4 +1,4 @@
-/** The options that decide how a query is read and run. All commands with a query share them. */
+/** The options that control how a query is parsed and run, shared by all commands that take a query. */
 
 import type { CommandSettings } from '../../../engine/api/command-settings.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
@@ -10,14 +10,17 @@ import type { Scoring } from './syntax.ts';
 const DEFAULT_TANH_FACTOR = 4;
 const MAX_TANH_FACTOR = 10_000;
 
-/** Begins with the settings, and `take` reads one option at a time. It throws SearchError for an invalid one. */
+/**
+ * Query options, initialized from the settings. `take` parses one option at a time, and throws SearchError if it is
+ * invalid.
+ */
 export class QueryOptions {
   dialect: number;
   isVerbatim = false;
   keepsStopWords = false;
-  /** It is null for that of the index. */
+  /** The LANGUAGE option, or null to use the index's language. */
   language: Language | null = null;
-  /** It is 0 for none. */
+  /** The query timeout, or 0 for no limit. */
   timeoutMs: number;
   scoring: Scoring;
   /** A prefix, suffix or infix with fewer bytes finds nothing. */
@@ -28,7 +31,10 @@ export class QueryOptions {
   readonly params = new Map<string, string>();
   inKeys: readonly string[] | null = null;
   inFields: readonly string[] | null = null;
-  /** FILTER and GEOFILTER of FT.SEARCH: a field, and what a query has in the brackets behind it. */
+  /**
+   * The FILTER and GEOFILTER options of FT.SEARCH: a field name, and the items that would be inside the brackets of
+   * `@field:[…]`.
+   */
   readonly filters: (readonly [name: string, items: readonly string[]])[] = [];
 
   constructor(settings: CommandSettings) {
@@ -41,7 +47,7 @@ export class QueryOptions {
     this.maxIdleMs = settings.number('search-cursor-max-idle');
   }
 
-  /** Returns true if it has taken an option from `words`. */
+  /** Consumes one query option if one comes next. Returns true if it did. */
   take(words: Words): boolean {
     if (words.takes('VERBATIM')) this.isVerbatim = true;
     else if (words.takes('NOSTOPWORDS')) this.keepsStopWords = true;
@@ -55,7 +61,7 @@ export class QueryOptions {
     return true;
   }
 
-  /** Works like `take` for the options that choose the scores. */
+  /** Like `take`, but only for SCORER and BM25STD_TANH_FACTOR. */
   takeScoring(words: Words): boolean {
     if (words.takes('SCORER')) this.scoring = { ...this.scoring, name: words.choice('SCORER', SCORERS) };
     else if (words.takes('BM25STD_TANH_FACTOR')) {

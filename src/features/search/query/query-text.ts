@@ -1,31 +1,35 @@
-/** Reads the characters of a query: words, parameters and numbers. */
+/** The lexer for queries, which reads words, parameters and numbers. */
 import { IS_WORD_BYTE, unescaped } from '../index/tokens.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { numberOf } from '../words.ts';
 
-/** All other characters that are not part of words are like spaces. */
+/** The operator characters. Every other non-word character is a separator, like a space. */
 const SYNTAX = '()[]{}|-~*%"@$:;';
 
 /**
- * A parameter can stand for words or tags several times, and each time it is copied. The copies may exceed the
- * parameters by this much.
+ * A parameter can be substituted for words or tags several times, and is copied each time. The copies may exceed the
+ * parameters' total size by at most this many bytes.
  */
 const MAX_REPEATED_BYTES = 64 * 1024;
 
-/** A number with a sign or a fraction is one word. Other numbers are words anyway. */
+/** A negative or decimal number, which is a single token. Unsigned integers are ordinary words already. */
 const NUMBER = /-\d+(?:\.\d+)?|\d+\.\d+/y;
 /** As in Redis, a backslash in a parameter escapes only ASCII punctuation and white space. Other backslashes stay. */
 const PARAM_ESCAPE = /\\([\t-\r -/:-@[-`{-~])/g;
-/** How `w'pattern'` begins. */
+/** The regular expressions that detect the start of `w'pattern'`, by context. */
 const WILDCARD = {
   tag: /w'/y,
-  // Redis's documentation puts double quotes around it.
+  // Redis's documentation also shows the pattern enclosed in double quotes.
   word: /w'(?=[^']*')|"w'(?:[^'"\\]|\\.){0,2048}'"/sy,
-  // In dialect 1 a single quote is like a space, so only this much is certainly meant as a pattern.
+  // In dialect 1 a single quote is a separator, so only a form that contains `*`, `?` or `$` is recognized as an
+  // intended pattern.
   oldWord: /"?w'(?=[^' ]{0,2048}[*?$])[^' ]{1,2048}'/y,
 } as const;
 
-/** A cursor in one query; `at` is its offset. It bounds the bytes that repeated parameters can add. */
+/**
+ * A cursor over one query string; `at` is the current offset. It also limits the bytes that repeated parameters can
+ * add.
+ */
 export class QueryText {
   readonly text: string;
   at = 0;
@@ -71,7 +75,9 @@ export class QueryText {
     while (this.text.charCodeAt(this.at) <= 32) this.at++;
   }
 
-  /** Goes to the next character that means something. `quotes` says whether a pair of single quotes does. */
+  /**
+   * Advances to the next word or operator. If `quotes` is true, also stops at a single quote that has a closing quote.
+   */
   skipSeparators(quotes: boolean): void {
     for (; this.char !== '' && !this.isAtWord && !SYNTAX.includes(this.char); this.at++) {
       if (this.text.startsWith('=>', this.at)) return;
@@ -79,7 +85,7 @@ export class QueryText {
     }
   }
 
-  /** Takes these characters if they come next, without a space before them. */
+  /** Consumes `chars` and returns true if they come next, without skipping whitespace first. */
   takesAtOnce(chars: string): boolean {
     if (!this.text.startsWith(chars, this.at)) return false;
     this.at += chars.length;
@@ -95,7 +101,7 @@ export class QueryText {
     if (!this.takes(chars)) throw this.error();
   }
 
-  /** Takes a word, and returns it without its backslashes. */
+  /** Consumes a word and returns it unescaped. Throws SearchError if no word comes next. */
   word(): string {
     const start = this.at;
     while (this.isAtWord) this.at += this.char === '\\' ? 2 : 1;
@@ -103,14 +109,14 @@ export class QueryText {
     return unescaped(this.text.slice(start, this.at));
   }
 
-  /** Takes a number with a sign or a fraction, or returns null. */
+  /** Consumes and returns a negative or decimal number, or returns null if none comes next. */
   number(): string | null {
     const number = this.match(NUMBER);
     this.at += number?.length ?? 0;
     return number;
   }
 
-  /** Takes a word, or a parameter and returns its value. */
+  /** Consumes a word or a `$parameter`, and returns the word or the parameter's value. */
   wordOrParam(): string {
     return this.takesAtOnce('$') ? this.termParam(this.word()) : this.word();
   }
@@ -129,7 +135,10 @@ export class QueryText {
     return value;
   }
 
-  /** Takes everything before the next of `ends` that has no backslash, and returns it with its backslashes. */
+  /**
+   * Consumes and returns the text up to the next unescaped character of `ends`, keeping its escapes. Throws SearchError
+   * if there is no such character.
+   */
   until(ends: string): string {
     const start = this.at;
     while (this.char !== '' && !ends.includes(this.char)) this.at += this.char === '\\' ? 2 : 1;
@@ -137,7 +146,7 @@ export class QueryText {
     return this.text.slice(start, this.at);
   }
 
-  /** Takes an item between brackets or braces. */
+  /** Consumes one item of a list in brackets or braces, and an optional comma after it. */
   item(): string {
     this.skipSpaces();
     const item = this.until(' \t\r\n,;]}');

@@ -1,6 +1,6 @@
 /**
- * The words that a query looks for, and where a text has them. The index has no positions, so scores that depend on
- * distances, highlighting and summaries read the text again.
+ * Extracts the terms of a query, and matches a document's words against them. The index stores no term positions, so
+ * proximity scoring, highlighting and summarization tokenize the text again.
  */
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { Field } from '../definitions/schema.ts';
@@ -15,11 +15,11 @@ const WORK = { stem: 256, word: 4, pattern: 64, patternByte: 8 } as const;
 
 export interface QueryWord {
   readonly node: WordNode | PatternNode;
-  /** The product of the weights around it. */
+  /** The product of the `$weight` attributes of the enclosing nodes. */
   readonly weight: number;
 }
 
-/** Returns the words and patterns of a query in their order, without those that it excludes. */
+/** Returns the word and text pattern nodes of a query in order, excluding negated ones. */
 export function queryWords(node: Node, weight = 1): QueryWord[] {
   if (node.kind === 'and' || node.kind === 'or') return node.children.flatMap((child) => queryWords(child, weight));
   if (node.kind === 'phrase') return node.words.flatMap((word) => queryWords(word, weight));
@@ -28,22 +28,25 @@ export function queryWords(node: Node, weight = 1): QueryWord[] {
   return node.kind === 'word' || (node.kind === 'pattern' && node.space === TEXT_SPACE) ? [{ node, weight }] : [];
 }
 
-/** Says which words of a query a word of a text stands for. As in Redis, the fields that they name do not matter. */
+/** Determines which query terms a document's word matches. As in Redis, the terms' field restrictions are ignored. */
 export class WordFinder {
   private readonly wanted: readonly QueryWord[];
   private readonly language: Language;
   private readonly budget: Budget;
-  /** The answers so far, for fields with stems and for those without. */
+  /** Cached results by word: index 0 for NOSTEM fields, and index 1 for stemmed fields. */
   private readonly known = [new Map<string, number[]>(), new Map<string, number[]>()];
 
-  /** `language` is that of the index. */
+  /** `language` must be the index's language. */
   constructor(wanted: readonly QueryWord[], language: Language, budget: Budget) {
     this.wanted = wanted;
     this.language = language;
     this.budget = budget;
   }
 
-  /** Returns positions in `wanted`, ascending. `word` is as the index has it. Throws the errors of the budget. */
+  /**
+   * Returns the ascending indexes in `wanted` of the terms that `word` matches. `word` must be normalized as in the
+   * index. Throws BudgetError.
+   */
   find(word: string, field: Field): readonly number[] {
     const hasStems = !field.flags.has('NOSTEM');
     const known = this.known[+hasStems];
@@ -51,7 +54,7 @@ export class WordFinder {
     if (found === undefined) {
       if (known.size >= MAX_REMEMBERED_WORDS) known.clear();
       found = this.compare(word, hasStems ? this.language.documentStem(word) : null);
-      // The word is a slice, which would keep the whole text of its document alive.
+      // Cache a copy of the word, because a V8 sliced string would keep the document's whole text alive.
       if (word.length <= MAX_REMEMBERED_BYTES) known.set(Buffer.from(word, 'latin1').toString('latin1'), found);
     }
     this.budget.spend((1 + found.length) * WORK.word);

@@ -1,6 +1,7 @@
 /**
- * The scorers. Their counts are summed over all shards, so a score does not depend on their number. The formulas are
- * those of Redis's documentation, and its replies where that leaves something open, such as the rounding.
+ * The scoring functions. Their corpus statistics are summed over all shards, so scores do not depend on the number of
+ * shards. The formulas follow Redis's documentation, and its actual replies where the documentation leaves details such
+ * as rounding unspecified.
  */
 
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -13,34 +14,35 @@ import type { Node, Scoring } from './syntax.ts';
 
 const K1 = 1.2;
 const B = 0.75;
-/** The older BM25 has these constants, with 32 bits. */
+/** The constants of the legacy BM25 scorer, in 32-bit precision. */
 const OLD_K1 = Math.fround(1.2);
 const OLD_B = 0.5;
 const MAX_SCORE = 1e100;
 
 /**
- * TFIDF and the older BM25 give a word three scores, as Redis does: for its own spelling, for that of its stem, and for
- * all other words with the stem, among which it may be itself. These are the matchers of the first two.
+ * As in Redis, TFIDF and legacy BM25 score a query word three times: as the literal word, as its literal stem, and as
+ * all other words with that stem, which may include the word itself. Returns the matchers for the first two, or null
+ * for a pattern or an unstemmed word.
  */
 function spellingsOf(binder: Binder, { node }: QueryWord): readonly [own: TermMatcher, stem: TermMatcher] | null {
   if (node.kind !== 'word' || node.stem === null) return null;
   return [binder.word({ ...node, stem: null }), binder.word({ ...node, text: node.stem, stem: null })];
 }
 
-/** Scores the documents of one query. `count` and `score` need the latch of the part's shard. */
+/** Scores the documents of one query. `count` and `score` require the latch of the partition's shard. */
 export class Scorer {
-  /** BM25STD.NORM divides by it. Whoever walks sets it to the highest score that BM25STD gives. */
+  /** The divisor of BM25STD.NORM. Before scoring, the caller sets it to the highest BM25STD score of any match. */
   highest = 1;
   private readonly filter: Node;
   private readonly scoring: Scoring;
   private readonly words: readonly QueryWord[];
   private readonly finder: WordFinder;
-  /** The documents that have each word. A pattern counts as one rare word. */
+  /** The document frequency of each query word. A pattern is scored as a single rare word. */
   private readonly having: number[];
-  /** The documents that have each of the two spellings of each word. */
+  /** The document frequencies of each query word's literal form and of its literal stem. */
   private readonly havingSpelling: [own: number, stem: number][];
   private spellings: { binder: Binder; ofWords: ReturnType<typeof spellingsOf>[] } | null = null;
-  /** The score of each match of a query without words, before that of the document. */
+  /** The score of every match if the query contains no words, before multiplying by the document score. */
   private readonly withoutWords: number;
   private documents = 0;
   private totalLength = 0;
@@ -55,12 +57,12 @@ export class Scorer {
     this.withoutWords = scoring.name.startsWith('BM25STD') && hasOnlyTags(filter) ? 0 : 1;
   }
 
-  /** False if the scores need no call of `count`. */
+  /** True if the scorer needs corpus statistics, so that `count` must be called for each shard. */
   get needsCounts(): boolean {
     return this.words.length > 0 && /^(BM25|TFIDF)/.test(this.scoring.name);
   }
 
-  /** Adds the counts of a part. Call it for each shard before the first `score`. */
+  /** Adds the corpus statistics of one partition. Call it for each shard before the first `score`. */
   count(part: IndexPart, budget: Budget): void {
     this.documents += part.get(PART.documents);
     this.totalLength += part.getDouble(PART_F64.totalLength);
@@ -72,14 +74,14 @@ export class Scorer {
       for (const [k, { size }] of spellingsOf(binder, word)?.entries() ?? []) this.havingSpelling[i][k] += size;
   }
 
-  /** `binder` has bound the filter. */
+  /** Returns the score of a matching document. `binder` must have bound the query's filter. */
   score(part: IndexPart, binder: Binder, doc: number): number {
     const own = part.index.score;
     switch (this.scoring.name) {
       case 'BM25STD':
         return own * this.standard(part, binder, doc);
       case 'BM25STD.NORM':
-        // A document that came after the highest score was found may have a higher one.
+        // Clamp to 1, because a document written after `highest` was computed may score higher.
         return Math.min((own * this.standard(part, binder, doc)) / (this.highest || 1), 1);
       case 'BM25STD.TANH':
         return Math.tanh((own * this.standard(part, binder, doc)) / this.scoring.tanhFactor);
@@ -87,7 +89,7 @@ export class Scorer {
         return this.words.length === 0 ? 1 : bestFrequencies(this.filter, binder, doc);
       case 'DOCSCORE':
         return own;
-      // It compares payloads, and no document has one.
+      // HAMMING compares document payloads, which Skein does not support.
       case 'HAMMING':
         return 0;
       default:
@@ -113,7 +115,7 @@ export class Scorer {
     return sum;
   }
 
-  /** TFIDF, TFIDF.DOCNORM and the older BM25. */
+  /** Computes TFIDF, TFIDF.DOCNORM or legacy BM25, divided by the distance between the query words in the document. */
   private byRarityAndDistance(binder: Binder, doc: number): number {
     const { documents, totalLength, words } = this;
     const { name } = this.scoring;
@@ -143,11 +145,14 @@ export class Scorer {
     return present.length < 2 ? sum : sum / this.distanceOf(present, binder, doc);
   }
 
-  /** Returns how far these words lie apart: the root of the summed squares of the gaps between neighbours. */
+  /**
+   * Returns the proximity penalty for the query words in `present`: the square root of the sum of the squared minimum
+   * distances between consecutive words, rounded down and at least 1.
+   */
   private distanceOf(present: readonly number[], binder: Binder, doc: number): number {
     const ranks = new Map(present.map((word, rank) => [word, rank]));
     const lastSeen = present.map(() => Number.NEGATIVE_INFINITY);
-    // Each is the least distance between the word of its rank and the next one.
+    // gaps[i] is the minimum distance, in words, between present[i] and present[i + 1].
     const gaps = present.slice(1).map(() => Number.POSITIVE_INFINITY);
     let position = 0;
     binder.eachWordOf(doc, (word, field) => {
@@ -170,7 +175,7 @@ function hasOnlyTags(node: Node): boolean {
   return node.kind === 'weighted' ? hasOnlyTags(node.child) : node.kind === 'terms' || node.kind === 'pattern';
 }
 
-/** DISMAX: the sum of the frequencies of the words, in which only the best one of several alternatives counts. */
+/** Computes DISMAX: the sum of the term frequencies, where a union contributes only its highest-scoring alternative. */
 function bestFrequencies(node: Node, binder: Binder, doc: number): number {
   const of = (child: Node): number => bestFrequencies(child, binder, doc);
   if (node.kind === 'or') return node.children.reduce((best, child) => Math.max(best, of(child)), 0);

@@ -1,9 +1,9 @@
 /**
- * Finds the matches of a query in one shard after the other, in steps. Its place in a shard is a document number.
+ * Finds the matches of a query, one shard at a time and in steps. The position within a shard is a doc id.
  *
- * The index may lag behind writes that came after the query. A document that matches all the time also matches in the
- * version that the index has. If its key has changed since, it is reindexed and tested again before it is reported, so
- * each hit is one whole version that matched.
+ * The index may lag behind writes that arrived after the query started. A document that matches throughout the query
+ * also matches in its indexed version. If its key has changed since it was indexed, it is reindexed and tested again
+ * before it is reported, so each hit is one consistent version that matched.
  */
 
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
@@ -20,37 +20,39 @@ import { Scorer } from './scores.ts';
 import type { Node, Query, VectorQuery, VectorRangeNode } from './syntax.ts';
 import { effortOf } from './vector-options.ts';
 
-/** A step aims at this many candidates, from at most MAX_WINDOW numbers. */
+/** Each step aims for this many candidates, from a window of at most MAX_WINDOW doc ids. */
 const CANDIDATES = 1024;
 const MAX_WINDOW = 2 ** 20;
 const MAX_CANDIDATES = 16_384;
-/** A step ends when it has this many documents to reindex. */
+/** A step ends once it has found this many stale documents to reindex. */
 const MAX_STALE = 8;
-/** A true distance takes as long as the scan of this many rounded vectors. */
+/** Computing one exact distance takes as long as scanning this many quantized vectors. */
 const ROWS_PER_DISTANCE = 16;
-/** Estimates for VectorSearch, in nanoseconds. */
+/**
+ * The estimated costs of reindexing a document and of processing a hit, in nanoseconds, as reported to VectorSearch.
+ */
 const REINDEX_NANOS = 50_000;
 const HIT_NANOS = 2000;
 const MIN_SCAN_MICROS = 25;
 
 /**
- * The estimated time that a step of a scan gets. Code that is not yet optimized takes ten times its estimate, so this
- * follows the clock.
+ * The time slice, in estimated microseconds, for one step of a vector search. It adapts to the measured time, because
+ * code that V8 has not yet optimized takes ten times its estimate.
  */
 let scanMicros = MIN_SCAN_MICROS;
 
-/** Gets the matches, under the latch of their shard. */
+/** Receives the matches of a query, while the latch of their shard is held. */
 export interface MatchSink {
-  /** No match of a KNN query with a greater distance is wanted. */
+  /** The maximum distance of a KNN match that the sink still wants. */
   readonly limit: number;
-  /** `doc` agrees with its key, and is valid until `endStep` has returned. */
+  /** Adds a match. The block `doc` is up to date with its key, and stays valid until `endStep` returns. */
   add(walk: ShardWalk, doc: number): void;
-  /** True if `endStep` has enough to do. */
+  /** True if the current step should end, because the sink has accumulated enough work or data. */
   readonly isFull: boolean;
   endStep(walk: ShardWalk): void;
 }
 
-/** Returns a range of vectors in which all matches lie, or null. */
+/** Returns a VECTOR_RANGE node that every match must satisfy, or null. */
 function requiredRange(node: Node): VectorRangeNode | null {
   if (node.kind === 'weighted') return requiredRange(node.child);
   if (node.kind === 'and') return node.children.map(requiredRange).find((range) => range !== null) ?? null;
@@ -73,7 +75,7 @@ function* highestScore(call: SearchCall, query: Query): Steps<number> {
   return highest;
 }
 
-/** The walk of one query, which passes its matches to `sink`. */
+/** Runs one query over all shards, and passes its matches to `sink`. */
 export class ShardWalk {
   readonly call: SearchCall;
   part!: IndexPart;
@@ -82,15 +84,21 @@ export class ShardWalk {
   private readonly sink: MatchSink;
   private readonly scorer: Scorer | null;
   private readonly range: VectorRangeNode | null;
-  /** The vector query whose scan can say where to look. */
+  /** The vector query whose vector index can supply the candidates, or null. */
   private readonly scanned: VectorQuery | null;
   private search: VectorSearch | null = null;
-  /** True if the vectors lead the way in this shard. Its first step decides. */
+  /**
+   * True if candidates in this shard come from the vector index rather than from the filter. Null until the shard's
+   * first step decides.
+   */
   private scans: boolean | null = null;
   private matcher!: Matcher;
   /** PART.changes when `matcher` was bound. */
   private boundChanges = Number.NaN;
-  /** The numbers of the matches whose keys have changed. They are reindexed and tested before the walk goes on. */
+  /**
+   * The doc ids of matches whose keys have changed since they were indexed. They are reindexed and tested again before
+   * the walk continues.
+   */
   private readonly stale: number[] = [];
 
   constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
@@ -118,7 +126,7 @@ export class ShardWalk {
       this.part = yield* currentPart(call, shard);
       this.boundChanges = Number.NaN;
       this.scans = null;
-      // Later numbers belong to documents that came after the query.
+      // Higher doc ids belong to documents that were added after the query started.
       const end = this.part.get(PART.end);
       const step = (from: number): number => call.timed(this.query.timeoutMs, () => this.step(from, end));
       for (let from = end === 0 ? 0 : step(0); from < end || this.stale.length > 0; from = step(from))
@@ -126,7 +134,7 @@ export class ShardWalk {
     }
   }
 
-  /** Returns the number with which the next step begins. */
+  /** Runs one step over the doc ids in [from, end), and returns the id at which the next step starts. */
   private step(from: number, end: number): number {
     const { call, part, scanned, stale } = this;
     this.bind();
@@ -139,7 +147,10 @@ export class ShardWalk {
     return next;
   }
 
-  /** The document may have been removed since an earlier step. */
+  /**
+   * Reindexes a stale match and reports it if it still matches. The document may have been removed since an earlier
+   * step.
+   */
   private refresh(number: number): void {
     const { part } = this;
     if (part.documentAt(number) === 0) return;
@@ -178,7 +189,8 @@ export class ShardWalk {
   private testCandidates(from: number, end: number): number {
     const { call, matcher } = this;
     const endMs = call.uptimeMs() + STEP_MS;
-    // Binding may be the work of a whole step, and under writes each step has to do it.
+    // Allow a full step of work from here on. Binding alone can cost a whole step, and under concurrent writes every
+    // step must bind again.
     const endWork = call.budget.work + WORK_PER_STEP;
     let to = end;
     let candidates: Int32Array | null = null;
@@ -186,9 +198,10 @@ export class ShardWalk {
       to = Math.min(end, from + Math.min(MAX_WINDOW, Math.ceil((end * CANDIDATES) / (matcher.size + 1))));
       let found: number[] = [];
       matcher.collect(from, to, found);
-      // This short loop lets the processor fetch many blocks at once. The tests would wait for one after the other.
+      // This tight loop prefetches the document blocks: the CPU overlaps its cache misses, whereas the tests would
+      // incur them one at a time.
       if (found.length <= CANDIDATES) found = found.filter((number) => this.part.documentAt(number) !== 0);
-      // Where candidates lie this densely, testing all documents is cheaper than sorting them.
+      // With more than MAX_CANDIDATES candidates, testing every document in the window is cheaper than sorting them.
       if (found.length <= MAX_CANDIDATES) candidates = Int32Array.from(found).sort();
     }
     const count = candidates?.length ?? to - from;
@@ -196,7 +209,7 @@ export class ShardWalk {
       const number = candidates === null ? from + i : candidates[i];
       if (candidates !== null && number === candidates[i + 1]) continue;
       this.consider(number);
-      // A test can take long, so the clock is read more often at first.
+      // Read the clock at powers of two and then at every 16th candidate, because a single test can be slow.
       const isLate = ((i & 15) === 0 || (i & (i - 1)) === 0) && call.uptimeMs() >= endMs;
       if (isLate || call.budget.work >= endWork || this.stale.length >= MAX_STALE || this.sink.isFull)
         return number + 1;
@@ -204,7 +217,10 @@ export class ShardWalk {
     return to;
   }
 
-  /** The search has its own place, so this returns 0 until it is done. */
+  /**
+   * Runs one step of the vector search. The search tracks its own position, so this returns 0 until it is done, and
+   * then `end`.
+   */
   private searchVectors(query: VectorQuery, end: number): number {
     const { call, part, range, sink } = this;
     const { metric, graph } = query.field.vector!;
@@ -221,7 +237,8 @@ export class ShardWalk {
         found.push({ row, bound: Number.isNaN(bound) ? -Number.MAX_VALUE : bound });
         return this.isStale(part.documentAt(row)) ? REINDEX_NANOS : HIT_NANOS;
       },
-      // The most promising rows come first and lower the limit, so most of the others need no true distance.
+      // Process rows in ascending order of their distance bound. The nearest lower the limit first, so most other rows
+      // need no exact distance.
       settle: (): void => {
         for (const { row, bound } of found.sort((a, b) => a.bound - b.bound))
           if (bound <= visitor.limit) this.consider(row);

@@ -1,19 +1,19 @@
-/** The parts of a parsed query. All texts are latin1. */
+/** The syntax tree of a parsed query. All strings are latin1. */
 import type { Field } from '../definitions/schema.ts';
 import type { ScorerName } from '../search-settings.ts';
 
-/** The numbers of the TEXT fields in which words count, or null for all. */
+/** The numbers of the TEXT fields to which a term is restricted, or null for all fields. */
 export type Scope = ReadonlySet<number> | null;
 
 export interface WordNode {
   readonly kind: 'word';
   readonly text: string;
-  /** It is null if only the word itself matches. */
+  /** The stem to expand, or null if only the exact word matches. */
   readonly stem: string | null;
   readonly scope: Scope;
 }
 
-/** Words or tags of a form. All of them begin with `prefix`. */
+/** A prefix, suffix, infix, wildcard or fuzzy pattern over words or tags. Every match starts with `prefix`. */
 export interface PatternNode {
   readonly kind: 'pattern';
   readonly space: number;
@@ -28,11 +28,14 @@ export interface PatternNode {
 export interface VectorQuery {
   readonly field: Field;
   readonly vector: Float64Array;
-  /** The parameter that has the vector, with its `$`. */
+  /** The name of the parameter that contains the vector, including its `$`. */
   readonly parameter: string;
   /** The name of the distance in replies, or null. */
   distanceName: string | null;
-  /** What the query says for EF_RUNTIME, BATCH_SIZE and EPSILON, and whether it wants a scan. */
+  /**
+   * The query's EF_RUNTIME, BATCH_SIZE and EPSILON, if given. `isExact` is true for HYBRID_POLICY ADHOC_BF, which
+   * forces a brute-force scan.
+   */
   effort?: number;
   batchSize?: number;
   margin?: number;
@@ -77,14 +80,14 @@ export type Node =
 
 export interface Scoring {
   readonly name: ScorerName;
-  /** BM25STD.TANH divides by it. */
+  /** BM25STD.TANH divides the score by this factor before applying tanh. */
   readonly tanhFactor: number;
 }
 
 export interface Query {
   readonly filter: Node;
   readonly nearest: (VectorQuery & { readonly count: number }) | null;
-  /** The vector queries whose distances the hits have as fields, and the names of those. */
+  /** The vector queries whose distances are returned as fields of each hit, and the names of those fields. */
   readonly distances: readonly VectorQuery[];
   readonly distanceNames: readonly string[];
   readonly timeoutMs: number;

@@ -1,10 +1,13 @@
-/** The options of KNN and VECTOR_RANGE that say how a graph is searched. */
+/** The runtime options of KNN and VECTOR_RANGE, which tune the HNSW search. */
 import { EXACT } from '../../vectors/vector-search.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { numberOf } from '../words.ts';
 import type { VectorQuery } from './syntax.ts';
 
-/** Applies an option, whose name is in lower case. Returns false if the query has no such one. Throws SearchError. */
+/**
+ * Applies the option `name`, which must be lower case. Returns false if this kind of query has no such option. Throws
+ * SearchError if the value is invalid.
+ */
 export function tuneSearch(query: VectorQuery, name: string, value: string): boolean {
   const check = (isValid: boolean): void => {
     if (!isValid)
@@ -26,7 +29,10 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
   return true;
 }
 
-/** Returns the effort of a VectorSearch. EF_RUNTIME and BATCH_SIZE both say how wide it begins. */
+/**
+ * Returns the `ef` for a VectorSearch: the larger of EF_RUNTIME and BATCH_SIZE, or EXACT for a FLAT field or a
+ * brute-force query.
+ */
 export function effortOf({ field, effort, batchSize = 0, isExact }: VectorQuery): number {
   const { graph } = field.vector!;
   return graph === null || isExact === true ? EXACT : Math.max(effort ?? graph.searchEffort, batchSize);

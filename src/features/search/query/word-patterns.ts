@@ -1,21 +1,26 @@
-/** Tests of words for the patterns of a query. Texts are UTF-8 bytes as latin1. */
+/**
+ * Term matchers for the affix, wildcard and fuzzy patterns of a query. Strings are UTF-8 bytes represented as latin1.
+ */
 import { isUtf8 } from 'node:buffer';
 import { unescaped } from '../index/tokens.ts';
 
 export interface WordPattern {
-  /** All words that fit begin with it. */
+  /** A prefix that every matching term starts with. May be empty. */
   readonly prefix: string;
   readonly fits: (text: string) => boolean;
-  /** How often `fits` may compare each letter of a word, if that depends on the pattern. */
+  /**
+   * An upper bound on how often `fits` compares each character of a term, if that depends on the pattern. Used to
+   * charge the budget.
+   */
   readonly passes?: number;
   /** The pattern as FT.EXPLAIN shows it. */
   readonly notation: string;
 }
 
-/** Longer words fit no fuzzy pattern, so that one test takes little time. */
+/** Longer terms never match a fuzzy pattern, which bounds the time of one test. */
 const MAX_COMPARED_BYTES = 256;
 
-/** Each byte of a text that is not UTF-8 is a letter. */
+/** Splits a string into code points, or into bytes if it is not valid UTF-8. */
 function lettersOf(text: string): ArrayLike<string> {
   if (!/[\x80-\xff]/.test(text)) return text;
   const bytes = Buffer.from(text, 'latin1');
@@ -42,7 +47,8 @@ export function wildcardPattern(pattern: string): WordPattern {
   }
   const fits = (text: string): boolean => {
     const word = lettersOf(text);
-    // After a mismatch only the last star takes one more letter: earlier ones could gain nothing by that.
+    // After a mismatch, backtrack only to the last star and let it consume one more character. Backtracking to earlier
+    // stars cannot produce a new match.
     let [part, at, behindStar, starEnd] = [0, 0, -1, 0];
     while (at < word.length) {
       if (parts[part] === ANY_LETTERS) {
@@ -64,10 +70,7 @@ export function wildcardPattern(pattern: string): WordPattern {
   return { prefix, fits, passes: parts.length, notation: `WILDCARD{${pattern}}` };
 }
 
-/**
- * Returns the pattern of the words that at most `edits` insertions, deletions or replacements of letters turn into
- * `word`.
- */
+/** Returns the pattern for terms within Levenshtein distance `edits` of `word`. */
 export function fuzzyPattern(word: string, edits: number): WordPattern {
   const notation = `FUZZY{${word}}`;
   if (word.length > 2 * MAX_COMPARED_BYTES) return { prefix: '', fits: () => false, notation };

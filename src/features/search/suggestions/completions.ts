@@ -1,6 +1,7 @@
 /**
- * Finds the best suggestions for what a user has typed. It looks at each one that begins that way, in steps between
- * which the dictionary may change. So the steps keep only names, and `completions` reads these again in one piece.
+ * Finds the best suggestions for a prefix. The search visits every suggestion with that prefix, in steps between which
+ * the dictionary may change. The steps therefore retain only names, which `completions` looks up again in a single
+ * step.
  */
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { Steps } from '../../../engine/api/command-steps.ts';
@@ -9,25 +10,25 @@ import { lowerCase } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
 import { type Dictionaries, lettersOf } from './dictionaries.ts';
 
-/** The reply is made in one piece, with a look-up for each completion. */
+/** The number of completions is limited because the reply is built in a single step, with one lookup per completion. */
 const MAX_COMPLETIONS = 10_000;
-/** The score of the suggestion that is the prefix itself, as in Redis. */
+/** The base score of a suggestion that equals the prefix, as in Redis. */
 const EXACT_SCORE = 2 ** 31;
-/** A suggestion that needs a correction keeps this share of its score. */
+/** The factor applied to the score of a suggestion that matches only with a FUZZY edit. */
 const CORRECTED_SHARE = Math.exp(-2);
 const CANDIDATE_BYTES = 96;
 const WORK = { entry: 64, offer: 256, search: 1024 } as const;
 const MAX_LETTER_BYTES = 4;
 
 export interface CompletionRequest {
-  /** It is latin1, and has no byte 0. */
+  /** A latin1 string that contains no NUL byte. */
   readonly prefix: string;
   readonly isFuzzy: boolean;
   readonly max: number;
 }
 
 interface Candidate {
-  /** See Dictionaries.nameOf. */
+  /** See SuggestionStore.nameOf. */
   readonly name: string;
   readonly score: number;
 }
@@ -40,7 +41,7 @@ function bestFirst(a: Candidate, b: Candidate): number {
   return a.score === b.score ? +(a.name > b.name) - +(a.name < b.name) : b.score - a.score;
 }
 
-/** The search of one command. All methods need the latch of the dictionary's shard. */
+/** The search of one FT.SUGGET. All methods require the latch of the dictionary's shard. */
 export class CompletionSearch {
   private readonly dictionaries: Dictionaries;
   private readonly request: CompletionRequest;
@@ -50,7 +51,7 @@ export class CompletionSearch {
   /** The result of `run`. */
   private readonly candidates: Candidate[] = [];
   private root = 0;
-  /** The entry of the prefix itself, or 0. */
+  /** The entry of the suggestion that equals the prefix, or 0. */
   private exact = 0;
 
   constructor(dictionaries: Dictionaries, request: CompletionRequest, budget: Budget) {
@@ -62,8 +63,8 @@ export class CompletionSearch {
   }
 
   /**
-   * Runs the steps, which yield `shard`. `lookUp` returns the root that the key has now, or 0, which ends the search.
-   * Returns false then. Throws a CommandError.
+   * Runs the search in steps, yielding `shard` between them. Before each step, `lookUp` must return the key's current
+   * root, or 0 to abort. Returns false if aborted. Throws a CommandError.
    */
   *run(shard: number, lookUp: () => number): Steps<boolean> {
     const steps = this.scanAll();
@@ -78,8 +79,9 @@ export class CompletionSearch {
   }
 
   /**
-   * Returns what `run` has found as the dictionary has it now: the best first, and equal ones in the order of their
-   * texts. Returns null if one of them is gone or has fallen, because then nobody knows the next best.
+   * Looks up the results of `run` in the current dictionary, and returns them best first, with ties in lexicographic
+   * order. Returns null if a result was deleted or its score decreased, because the next best suggestion is then
+   * unknown.
    */
   completions(root: number): Completion[] | null {
     this.open(root);
@@ -100,18 +102,22 @@ export class CompletionSearch {
     return root !== 0;
   }
 
-  /** A score falls with the root of the letters that are left to type. */
+  /**
+   * Returns a suggestion's score divided by the square root of 1 plus the number of characters left to type.
+   * `hasPrefix` is false for a fuzzy match.
+   */
   private scoreOf(entry: number, hasPrefix: boolean): number {
     const { dictionaries } = this;
     const own = entry === this.exact ? EXACT_SCORE : dictionaries.scoreOf(entry);
-    // Redis, too, compares the letters of the text with the bytes of the prefix.
+    // As in Redis, this subtracts the prefix's length in bytes from the suggestion's length in characters.
     const left = Math.abs(dictionaries.letterCount(entry) - this.request.prefix.length);
     return Math.fround((hasPrefix ? own : Math.fround(own * CORRECTED_SHARE)) / Math.sqrt(1 + left));
   }
 
   /**
-   * With FUZZY it also scans the texts that would begin with the prefix after one of its letters is removed, replaced
-   * or added. Each is scanned once: at the first letter in which it differs.
+   * Scans the suggestions that start with the prefix and, with FUZZY, those that start with a string within one edit
+   * (deletion, substitution or insertion) of the prefix. Each suggestion is scanned once, at the first character where
+   * it differs.
    */
   private *scanAll(): Generator<void, void> {
     const { lower } = this;
@@ -129,11 +135,14 @@ export class CompletionSearch {
       before += letter;
       if (this.letterBehind(before, '') === null) return;
     }
-    // Without its last letter the prefix has all texts that another last letter would give.
+    // With FUZZY, scanning the prefix without its last character covers every edit of that character.
     yield* this.scan(letters.length > 0 ? before : lower);
   }
 
-  /** Returns the next letter after `last` that follows `before` in a member, or null. The first one comes after ''. */
+  /**
+   * Returns the smallest character greater than `last` that follows `before` in any member, or null. Pass '' as `last`
+   * to get the first.
+   */
   private letterBehind(before: string, last: string): string | null {
     const { dictionaries, root } = this;
     const rank = last === '' ? dictionaries.countBefore(root, before) : dictionaries.countUpTo(root, before + last);
@@ -151,14 +160,18 @@ export class CompletionSearch {
     }
   }
 
-  /** Offers the members with a prefix from the name `from` on. Returns the name for the next step, or null. */
+  /**
+   * Offers the members that start with `prefix`, beginning at the name `from`. Returns the name at which to resume, or
+   * null when done.
+   */
   private scanStep(prefix: string, from: string): string | null {
     const { dictionaries, root, best, budget, lower } = this;
     const end = dictionaries.countUpTo(root, prefix);
     let rank = dictionaries.countBefore(root, from);
     if (rank >= end) return null;
     const [plainFrom, plainEnd] = [dictionaries.countBefore(root, lower), dictionaries.countUpTo(root, lower)];
-    // Names ascend, so after a score has lost, no later one that is as low can win.
+    // Ties are broken by name, and names are scanned in ascending order. So once a score is rejected, no later score
+    // that is equal or lower can be accepted.
     let lost = Number.NaN;
     for (let entry = dictionaries.entryAt(root, rank); ; entry = dictionaries.nextEntry()) {
       const score = this.scoreOf(entry, rank >= plainFrom && rank < plainEnd);
@@ -170,7 +183,7 @@ export class CompletionSearch {
     }
   }
 
-  /** Returns true if it is among the best so far. */
+  /** Offers a candidate to the top-k heap. Returns true if it was kept. */
   private offer(candidate: Candidate): boolean {
     const { budget } = this;
     budget.spend(WORK.offer + candidate.name.length);

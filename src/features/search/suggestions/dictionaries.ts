@@ -1,11 +1,11 @@
 /**
- * The dictionaries of suggestions of one shard. The shard's latch must be held. A dictionary is the large form of a
- * sorted set in which all scores are 0, so its members are in the order of their bytes:
+ * The suggestion dictionaries of one shard. The caller must hold the shard's latch. A dictionary uses the large
+ * encoding of a sorted set with all scores 0, so its members are in byte order:
  *
- *   member   | text in lower case | 0 | text, unless it is the same | 0 | payload | letters, 16 bits | score, Float32 |
+ *   member   | text in lower case | 0 | original text, if different | 0 | payload | character count, 16 bits | score, Float32 |
  *
- * Invariant 1: no text has the byte 0. So the members of the texts with a prefix are neighbours, and each text is found
- *              by its name: the member up to the second 0.
+ * Invariant 1: no text contains a NUL byte. The members that share a prefix are therefore adjacent, and each suggestion
+ * is identified by its name: the member up to and including the second NUL.
  * Invariant 2: no score is NaN.
  */
 
@@ -26,19 +26,19 @@ const SCORE_BYTES = 4;
 const TAIL_BYTES = 2 + SCORE_BYTES;
 
 export interface Suggestion {
-  /** It is latin1, one character per byte. */
+  /** A latin1 string, with one character per byte. */
   readonly text: string;
   readonly score: number;
-  /** It is empty for none. */
+  /** Empty if the suggestion has no payload. */
   readonly payload: Buffer;
 }
 
-/** Returns the one object for all dictionaries of this keyspace's shard. */
+/** Returns the `SuggestionStore` of this keyspace's shard. */
 export function dictionariesOf(ks: Keyspace): Dictionaries {
   return ks.values.kind(TYPE_SUGGESTIONS) as Dictionaries;
 }
 
-/** Splits a text into its letters. Each is a byte with the bytes of UTF-8 that continue it. */
+/** Splits a latin1 string into UTF-8 characters: each is a byte followed by its continuation bytes. */
 export function lettersOf(text: string): string[] {
   return text.match(/.[\x80-\xbf]*/gs) ?? [];
 }
@@ -48,7 +48,7 @@ function nameOfText(text: string): string {
   return `${lower}\0${lower === text ? '' : text}\0`;
 }
 
-/** Returns the member of a suggestion whose text keeps invariant 1, in a buffer of its own. */
+/** Encodes a suggestion as a member, in a new buffer. The text must not contain a NUL byte. */
 export function memberOf({ text, score, payload }: Suggestion): Buffer {
   const member = joinBuffers([Buffer.from(nameOfText(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
   member.writeUInt16LE(lettersOf(text).length, member.length - TAIL_BYTES);
@@ -56,7 +56,7 @@ export function memberOf({ text, score, payload }: Suggestion): Buffer {
   return member;
 }
 
-/** Returns the suggestion of a member. Its payload is a view. */
+/** Decodes a member. The returned payload is a view of `member`. */
 export function suggestionOf(member: Buffer): Suggestion {
   const first = member.indexOf(0);
   const second = member.indexOf(0, first + 1);
@@ -65,7 +65,10 @@ export function suggestionOf(member: Buffer): Suggestion {
   return { text, score: member.readFloatLE(member.length - SCORE_BYTES), payload };
 }
 
-/** Names dictionaries by their roots, and suggestions by the entries of their members. */
+/**
+ * Operations on the suggestion dictionaries in one arena. A dictionary is identified by its root block, and a
+ * suggestion by its member's entry.
+ */
 export class Dictionaries implements ValueKind {
   readonly index: SortedSetIndex;
   private readonly arena: Arena;
@@ -77,32 +80,35 @@ export class Dictionaries implements ValueKind {
     this.range.minKind = LEX_END.included;
   }
 
-  /** Returns the entry of a text, or 0. */
+  /** Returns the entry of the suggestion with this text, or 0. */
   find(root: number, text: string): number {
     return text.includes('\0') ? 0 : this.findName(root, nameOfText(text));
   }
 
-  /** Returns the entry with a name, or 0. */
+  /** Returns the entry with this name (see `nameOf`), or 0. */
   findName(root: number, name: string): number {
     const entry = this.entryAt(root, this.countBefore(root, name));
     return entry !== 0 && this.nameOf(entry) === name ? entry : 0;
   }
 
-  /** Returns the member up to its payload, as latin1. Names are unique, and have the order of their members. */
+  /**
+   * Returns an entry's name: its member up to the payload, as latin1. Names are unique and sort in the same order as
+   * the members.
+   */
   nameOf(entry: number): string {
     const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
     const start = this.index.memberStart(entry);
     return buf.toString('latin1', start, buf.indexOf(0, buf.indexOf(0, start) + 1) + 1);
   }
 
-  /** Counts the members that come before these bytes. */
+  /** Counts the members that sort before `bytes`. */
   countBefore(root: number, bytes: string): number {
     this.range.buf = Buffer.from(bytes, 'latin1');
     this.range.minEnd = bytes.length;
     return this.index.countBelowLex(root, this.range);
   }
 
-  /** Counts the members that come before these bytes or begin with them. */
+  /** Counts the members that sort before `prefix` or start with it. */
   countUpTo(root: number, prefix: string): number {
     let end = prefix.length;
     while (prefix[end - 1] === '\xff') end--;
@@ -110,19 +116,22 @@ export class Dictionaries implements ValueKind {
     return this.countBefore(root, prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1));
   }
 
-  /** Returns the entry at a rank, or 0 behind the last. */
+  /** Returns the entry at a rank, or 0 if the rank is out of range. */
   entryAt(root: number, rank: number): number {
     const { tree } = this.index;
     return tree.seekRank(this.index.treeOf(root), rank) ? tree.entry() : 0;
   }
 
-  /** Returns the entry behind that of the last `entryAt` or `nextEntry`, or 0. No search may come in between. */
+  /**
+   * Returns the entry after the one that `entryAt` or `nextEntry` last returned, or 0. Any lookup in between
+   * invalidates the position.
+   */
   nextEntry(): number {
     const { tree } = this.index;
     return tree.next() ? tree.entry() : 0;
   }
 
-  /** Returns a view, which is valid until the next change. */
+  /** Returns a view of an entry's member, valid until the dictionary changes. */
   member(entry: number): Buffer {
     return this.arena.buf[entry >>> SEGMENT_SHIFT].subarray(this.index.memberStart(entry), this.endOf(entry));
   }
@@ -135,12 +144,15 @@ export class Dictionaries implements ValueKind {
     return this.arena.view[entry >>> SEGMENT_SHIFT].getUint16(this.endOf(entry) - TAIL_BYTES, true);
   }
 
-  /** Returns the most bytes that `add` allocates. Root 0 includes the creation of the dictionary. */
+  /**
+   * Returns an upper bound on the bytes that `add` allocates. If `root` is 0, the bound includes creating the
+   * dictionary.
+   */
   growthBytes(root: number, member: Buffer): number {
     return this.index.growthBytes(root, 1, member.length);
   }
 
-  /** Adds the member of a text that the dictionary does not have. */
+  /** Inserts a member. The dictionary must not already contain its text. */
   add(root: number, member: Buffer): void {
     this.index.insert(root, member, 0, member.length, 0);
   }

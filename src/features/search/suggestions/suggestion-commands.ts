@@ -1,6 +1,6 @@
 /**
- * FT.SUGADD, FT.SUGDEL, FT.SUGGET and FT.SUGLEN. They name a key and use no index, so they also work in a cluster. The
- * result of a write depends on nothing but the dictionary and the arguments, so each is its own record.
+ * FT.SUGADD, FT.SUGDEL, FT.SUGGET and FT.SUGLEN. They operate on a key and use no index, so they also work in cluster
+ * mode. The writes are deterministic, so each command is journaled unchanged.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
@@ -41,7 +41,7 @@ declare module '../../../engine/api/spec/spec.ts' {
 }
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['ft.sugadd', 'ft.sugdel'] as const);
-/** The memory for an entry and for the growth of the keyspace's table. */
+/** Extra memory to reserve for a new key's entry and for growth of the keyspace's hash table. */
 const SLACK_BYTES = 1 << 20;
 const DEFAULT_COMPLETIONS = 5;
 const NO_PAYLOAD = Buffer.alloc(0);
@@ -52,7 +52,7 @@ function rootOf({ ks }: CommandContext, entry: number): number {
   return entry && ks.structure(entry);
 }
 
-/** Returns argument 2, or null if no suggestion can have this text. */
+/** Returns argument 2, or null if it is too long for a suggestion or contains a NUL byte. */
 function textArgument(args: Args): string | null {
   const given = args.length(2) > MAX_TEXT_BYTES ? null : args.text(2);
   return given?.includes('\0') === false ? given : null;
@@ -81,7 +81,7 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const dictionaries = dictionariesOf(ks);
   let root = rootOf(ctx, entry);
   const given = textArgument(args);
-  // A Redis master drops a long text without an error, and still sends the command.
+  // A Redis master silently ignores an overlong suggestion but still propagates the command, so a record must not fail.
   if (given === null && ctx.isRecord) return reply.integer(root && dictionaries.count(root));
   if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no byte 0`);
   const old = root && dictionaries.find(root, given);
@@ -133,7 +133,10 @@ function readOptions(args: Args): { isFuzzy: boolean; withScores: boolean; withP
   return options;
 }
 
-/** Returns the root of the key, or 0. A step of a read records nothing, so it leaves an expired key to the handler. */
+/**
+ * Returns the root of the key's dictionary, or 0 if the key is missing, expired or of another type. A read step cannot
+ * write to the journal, so it leaves deleting an expired key to the handler.
+ */
 function peekRoot(ctx: CommandContext): number {
   const { buf, starts, ends } = ctx.args;
   const ks = ctx.spaces[ctx.shardOfArg[1]];
@@ -141,10 +144,14 @@ function peekRoot(ctx: CommandContext): number {
   return entry === 0 || ctx.isExpired(ks, entry) || ks.typeOf(entry) !== TYPE_SUGGESTIONS ? 0 : ks.structure(entry);
 }
 
-/** Returns the finished search, an error for the handler to reply with, or null if the handler has to search. */
+/**
+ * Runs the search of FT.SUGGET in steps. Returns the finished search, an error for the handler to reply with, or null
+ * if the handler must search itself.
+ */
 function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch | CommandError | null> {
   const prefix = textArgument(args);
-  // A client with CLIENT TRACKING keeps the reply until the next change, so the reply must show all earlier ones.
+  // With CLIENT TRACKING, leave the search to the handler: the client caches the reply until the next change, so the
+  // reply must reflect all earlier changes.
   if (prefix === null || ctx.session!.tracking !== null) return null;
   const shard = ctx.shardOfArg[1];
   try {
@@ -161,7 +168,10 @@ function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch |
   }
 }
 
-/** Searches now if there were no steps, as in transactions and scripts, or if their result is out of date. */
+/**
+ * Returns the completions that the steps found. Searches synchronously instead if no steps ran, as in transactions and
+ * scripts, or if their result is stale.
+ */
 function completionsOf(ctx: CommandContext, root: number, request: CompletionRequest): Completion[] {
   const outcome = ctx.stepsResult as CompletionSearch | CommandError | null | undefined;
   if (outcome instanceof CommandError) throw outcome;

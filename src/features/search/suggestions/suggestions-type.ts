@@ -1,6 +1,6 @@
 /**
- * Dictionaries of suggestions as a DataType. In files and payloads they have the form that RediSearch writes, in which
- * each string ends with the byte 0:
+ * The DataType of suggestion dictionaries. RDB files and DUMP payloads use RediSearch's format, in which each string is
+ * NUL-terminated:
  *
  *   | module id | number of suggestions | for each: text, score as a double, payload | end mark |
  */
@@ -27,7 +27,7 @@ import {
 
 const NAME = 'trietype0';
 const MODULE_ID = moduleId(NAME, 1);
-/** This many bytes count like one element of other types in the budget of a step. */
+/** Serializing this many bytes counts as one element against the step budget. */
 const BYTES_PER_ELEMENT = 512;
 
 export const SUGGESTIONS_TYPE: DataType = {
@@ -91,7 +91,7 @@ function check(isValid: boolean, what: string): void {
   if (!isValid) throw new DamagedRdbError(`a dictionary of suggestions has ${what}`);
 }
 
-/** Returns a view without the last byte, which is valid until the next read. */
+/** Reads a NUL-terminated string and returns a view without the terminator. The view is valid until the next read. */
 function readString(from: RdbReader, maxBytes: number): Buffer {
   check(from.length() === MODULE_PART.string, 'an incomplete suggestion');
   from.string();
@@ -99,7 +99,7 @@ function readString(from: RdbReader, maxBytes: number): Buffer {
   return from.sBuf.subarray(from.sStart, from.sEnd - 1);
 }
 
-/** Yields after each suggestion. */
+/** Deserializes a dictionary into `sink`. Yields after each suggestion. Throws DamagedRdbError. */
 function* readDictionary(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const dictionaries = dictionariesOf(sink.ks);
   check(from.length() === MODULE_PART.unsigned, 'no size');

@@ -6,10 +6,10 @@ import { randomHex } from '../../../env/random.ts';
 import { GraphFile } from './graph-file.ts';
 
 const SUFFIX = { complete: '.graph', temporary: '.tmp' } as const;
-/** The cache leaves this much disk space to the AOF and to snapshots, whose failure would stop writes. */
+/** The cache leaves this much disk space free for the AOF and for snapshots, whose failure would stop writes. */
 const MIN_FREE_BYTES = 256 * 2 ** 20;
 
-/** A complete file. */
+/** A complete graph file, with its size and its header (graph-file.ts). */
 export interface SavedGraph {
   readonly path: string;
   readonly bytes: number;
@@ -19,7 +19,7 @@ export interface SavedGraph {
 /** The disk has too little free space for a file. */
 export class NoSpaceError extends Error {}
 
-/** All methods throw system errors. */
+/** Lists, reads and creates the files of the cache. All methods throw system errors. */
 export class CacheDirectory {
   readonly path: string;
   private readonly model: string;
@@ -49,8 +49,8 @@ export class CacheDirectory {
   }
 
   /**
-   * Creates a file of about `bytes` bytes. `fill` writes the frames and returns the header. The file gets its final
-   * name only when it is complete. Throws NoSpaceError.
+   * Creates a file of about `bytes` bytes. `fill` writes the frames and returns the header. The file is renamed to its
+   * final name only when it is complete and synced. Throws NoSpaceError.
    */
   async create(bytes: number, fill: (file: GraphFile) => Promise<Int32Array>): Promise<SavedGraph> {
     // This also fails if the data directory was removed, which the cache must not create again.

@@ -1,4 +1,4 @@
-/** The state of the graph cache in shared memory. The acceptor writes it; linkers and INFO read it. */
+/** The state of the graph cache in shared memory. The acceptor writes it; HNSW builders and INFO read it. */
 
 declare module '../../../server/threads/thread-messages.ts' {
   interface FeatureMemory {

@@ -9,7 +9,10 @@ import type { RowList } from './graph-access.ts';
  */
 export class FingerprintIndex {
   private readonly fingerprints: Int32Array;
-  /** The first row of a chain + 1, or 0 for an empty slot. A used-up chain keeps its last row, negated. */
+  /**
+   * The first row of a chain + 1, or 0 for an empty slot. An exhausted chain keeps its last row + 1, negated, so that
+   * probe sequences stay intact.
+   */
   private readonly slots: Int32Array;
   /** The next row of the chain + 1, or 0. */
   private readonly next: Int32Array;
@@ -18,7 +21,7 @@ export class FingerprintIndex {
   private readonly lowFactor = quickRandom32() | 1;
   private readonly highFactor = quickRandom32() | 1;
 
-  /** The index starts empty. Throws a RangeError if the system has no memory. */
+  /** The index starts empty. Throws a RangeError if the allocation fails. */
   constructor({ count, links, fingerprints }: RowList) {
     this.fingerprints = fingerprints;
     this.shift = Math.clz32(Math.max(1, 2 * count - 1));

@@ -5,18 +5,18 @@ import { GRAPH, GROUP_ROWS } from '../graph-layout.ts';
 import type { OpenGraph } from '../open-graph.ts';
 import type { VectorRows } from '../vector-rows.ts';
 
-/** A step that only visits rows takes about 0.3 ms for this many. */
+/** The number of rows per step. A step that only reads this many rows takes about 0.3 ms. */
 export const ROWS_PER_STEP = 4096;
 
-/** The graph was deleted between two steps, or the server has ended. */
+/** The graph was deleted between two steps, or the server has terminated. */
 export class InterruptedError extends Error {}
 
-/** Both methods throw InterruptedError. `shared` lets the event loop turn before each step. */
+/** Runs steps on one graph. Both methods throw InterruptedError. `shared` yields to the event loop before each step. */
 export interface GraphAccess {
   readonly rows: VectorRows;
-  /** Runs `step` while the latch is shared. The step may change only what a linker may change. */
+  /** Runs `step` while the latch is shared. The step may change only what an HnswBuilder may change. */
   shared<Result>(step: (graph: OpenGraph) => Result): Promise<Result>;
-  /** Runs `step` while the latch is held. */
+  /** Runs `step` while the latch is held exclusively. */
   exclusive<Result>(step: (graph: OpenGraph) => Result): Promise<Result>;
 }
 
@@ -39,7 +39,9 @@ export function shapeOf(rows: VectorRows, graph: OpenGraph): GraphShape {
   };
 }
 
-/** Some rows of a graph, each as it was during its step. The arrays are indexed by row. */
+/**
+ * A copy of the metadata of some rows of a graph, each as of the step that listed it. The arrays are indexed by row.
+ */
 export interface RowList {
   readonly count: number;
   /** The link to the row, or 0 if the row is not in the list. A later write of the row makes this link stale. */
@@ -49,7 +51,7 @@ export interface RowList {
   readonly levels: Uint8Array;
 }
 
-/** Lists the `linked` or all `present` rows of a graph. Throws a RangeError if the system has no memory for that. */
+/** Lists the `linked` or all `present` rows of a graph. Throws a RangeError if the allocation of the arrays fails. */
 export async function listRows(access: GraphAccess, which: 'linked' | 'present'): Promise<RowList> {
   const end = await access.shared((graph) => graph.groups * GROUP_ROWS);
   const links = newArray(Int32Array, end);

@@ -1,10 +1,12 @@
 /**
  * Decides when graphs are restored and saved, and when files are removed. It runs on the acceptor, one graph at a time.
  *
- * Invariant 1: while the cache contains files, linkers leave each new graph to the cache, which must hand it back.
- * Invariant 2: the files are only a cache. Any error costs a rebuild and a warning, but neither data nor the start.
+ * Invariant 1: while the cache contains files, builders do not claim new graphs, so the cache must move each new graph
+ * to PHASE.linking.
+ * Invariant 2: the files are only a cache. Any error costs a rebuild and a warning, but never loses data or prevents a
+ * start.
  * Invariant 3: a new file replaces the graph's previous file or an unused file if there is one, so the number of files
- *              never exceeds the greatest number of graphs that existed at one time.
+ * never exceeds the greatest number of graphs that existed at one time.
  */
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -28,7 +30,10 @@ import { DamagedGraphError, HEADER, listWordsOf } from './graph-file.ts';
 import { GraphRestorer } from './restore-graph.ts';
 import { saveGraph } from './save-graph.ts';
 
-/** Linking fewer rows again after a restart takes a fraction of a second, which does not justify a save. */
+/**
+ * A graph with fewer unsaved changes is not saved, because inserting that many rows again after a restart takes only a
+ * fraction of a second.
+ */
 const MIN_UNSAVED_CHANGES = 256;
 /** A graph that keeps changing is saved when this share of its rows is unsaved. */
 const MAX_UNSAVED_SHARE = 1 / 16;
@@ -42,7 +47,10 @@ const UNUSED_FILE_MS = 600_000;
 /** A feature that keeps graphs in one arena of each shard. */
 export interface GraphOwner {
   arenaOf(ks: Keyspace): Arena;
-  /** Returns true while the graphs of a shard lack many rows that they are about to get. The latch is shared. */
+  /**
+   * Returns true while many rows are still about to be added to the graphs of a shard, which postpones their restore.
+   * Called with the latch shared.
+   */
   isFilling(ks: Keyspace): boolean;
   /** True if a graph has the same efConstruction after a load. A saved graph with another value is then not used. */
   readonly knowsEfConstruction: boolean;
@@ -95,7 +103,10 @@ export class GraphCache {
     this.owners.push(owner);
   }
 
-  /** Reads the headers of all files, and restores the graphs that are complete by now, before clients are served. */
+  /**
+   * Reads the headers of all files, and restores the graphs whose rows are completely loaded. Runs before clients are
+   * served.
+   */
   async start(): Promise<void> {
     let paths: string[] = [];
     await this.attempt(`Cannot read the directory ${this.directory.path}`, async () => {
@@ -110,7 +121,10 @@ export class GraphCache {
     if (this.phase === 'starting') this.phase = 'serving';
   }
 
-  /** Begins a round of restoring, saving and removing, unless a round is running or there is nothing to look at. */
+  /**
+   * Starts a round of restoring, saving and removing, unless a round is running, data is loading, or there are neither
+   * graphs nor files.
+   */
   check(): void {
     const { access, host } = this.acceptor;
     if (this.phase !== 'serving' || this.running !== null || (access.stateBits() & STATE.loading) !== 0) return;
@@ -119,7 +133,7 @@ export class GraphCache {
     host.watch((this.running = this.runRound().finally(() => (this.running = null))));
   }
 
-  /** Saves the graphs that have changed. No command changes data any more. */
+  /** Saves the changed graphs at shutdown. Called when commands can no longer change data. */
   async stop(): Promise<void> {
     this.phase = 'stopping';
     await this.running;
@@ -217,7 +231,8 @@ export class GraphCache {
     await this.readOrDiscard(entry.path, () =>
       this.directory.read(entry.path, async (file) => void (restored = await restorer.restore(file, entry.header))),
     );
-    // The rows that were linked count as saved. The nodes that were lost count as changes.
+    // `changes: restored` counts the restored rows as saved. Saved nodes without a matching row remain as unsaved
+    // changes.
     if (restored > 0 && !isUsed(entry)) Object.assign(entry, { graph: graph.identity, changes: restored });
     return restored;
   }
@@ -297,7 +312,10 @@ export class GraphCache {
     state[CACHE_STATE.unsavedChanges] = this.unsavedGraphs().reduce((sum, { unsaved }) => sum + unsaved, 0);
   }
 
-  /** Runs `work`. Logs `failure` and returns false if the system is at fault. An interruption is not a failure. */
+  /**
+   * Runs `work`. On a system error, a full disk or a failed allocation, logs `failure` and returns false. An
+   * InterruptedError is not a failure.
+   */
   private async attempt(failure: string, work: () => Promise<void>): Promise<boolean> {
     try {
       await work();
@@ -312,7 +330,7 @@ export class GraphCache {
 
   // ---- latches
 
-  /** Runs `step` while the latch of a shard is shared. Does not run it if the server ends first. */
+  /** Runs `step` while the latch of a shard is shared. Skips the step if the server terminates first. */
   private async whileShared(ks: Keyspace, step: () => void): Promise<void> {
     const latch = this.acceptor.access.latches[ks.shard];
     for (await nextIteration(); this.phase !== 'ended'; await pause(1)) {

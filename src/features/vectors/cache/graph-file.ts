@@ -38,7 +38,10 @@ export const STALE_LINK = -1;
 
 /** The lists of one frame are copied under one acquisition of the latch, which takes about 0.3 ms for this size. */
 const LIST_WORDS_PER_FRAME = 32_768;
-/** Syncing in small parts prevents a burst of dirty pages, which would delay the fsync of the AOF. */
+/**
+ * The file is synced after this many bytes, which prevents a burst of dirty pages that would delay the fsync of the
+ * AOF.
+ */
 const SYNC_BYTES = 8 * 2 ** 20;
 
 /** Returns the number of nodes in each frame but the last of a section. */
@@ -69,7 +72,10 @@ export class GraphFile {
     this.fd = fd;
   }
 
-  /** Lets `fill` store the words of the next frame and return their number, and then appends the frame. */
+  /**
+   * Calls `fill`, which stores the words of the next frame and returns their number, and then appends the frame to the
+   * file.
+   */
   async writeFrame(fill: (words: Int32Array) => number | Promise<number>): Promise<void> {
     const count = await fill(this.words);
     this.words[count] = this.extendChecksum(count);

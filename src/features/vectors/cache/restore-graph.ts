@@ -3,11 +3,11 @@
  * so the file may be older or newer than the data: a row without a node stays pending, and a node without a row counts
  * as a removed row.
  *
- * Invariant 1: no linker works on the graph meanwhile (PHASE.restoring). Writes and searches go on.
- * Invariant 2: each link is validated before it is stored, so no file can make a search or a linker leave the graph's
- *              blocks.
- * Invariant 3: rows become linked only after the whole file has been read. A linker clears the lists of a pending row,
- *              so an attempt that fails leaves nothing to undo.
+ * Invariant 1: no builder works on the graph meanwhile (PHASE.restoring). Writes and searches continue.
+ * Invariant 2: each link is validated before it is stored, so no file can make a search or a builder access memory
+ * outside the graph's blocks.
+ * Invariant 3: rows become linked only after the whole file has been read. A builder clears the lists of a pending row,
+ * so a failed attempt leaves nothing to undo.
  */
 import { newArray } from '../../../../native-free-shm/system-room.ts';
 import { nextIteration } from '../../../env/pauses.ts';
@@ -26,7 +26,10 @@ import {
   STALE_LINK,
 } from './graph-file.ts';
 
-/** A graph that has lost more of its nodes is disconnected, and has to be built again. */
+/**
+ * A file is used only if at least this share of its nodes match rows. With fewer nodes the graph would be disconnected,
+ * and must be rebuilt.
+ */
 const MIN_MATCHED_SHARE = 1 / 2;
 
 /** The nodes of a file. The arrays are indexed by node. */
@@ -50,7 +53,7 @@ export class GraphRestorer {
     this.index = new FingerprintIndex(list);
   }
 
-  /** Indexes the rows that the graph has now. */
+  /** Creates a restorer, and indexes the graph's current rows by fingerprint. */
   static async prepare(access: GraphAccess): Promise<GraphRestorer> {
     const list = await listRows(access, 'present');
     const restorer = new GraphRestorer(access, list);
@@ -112,7 +115,7 @@ export class GraphRestorer {
     return { links, levels, matched };
   }
 
-  /** Marks the matched rows that have not changed since they were listed. Returns their number. */
+  /** Marks as linked the matched rows that have not changed since they were listed. Returns their number. */
   private async markLinked({ links }: Nodes): Promise<number> {
     let linked = 0;
     for (let first = 0; first < links.length; first += ROWS_PER_STEP) {
@@ -128,7 +131,10 @@ export class GraphRestorer {
   }
 }
 
-/** Returns the block GRAPH.restored up to its lists (graph-layout.ts), and the number of lists that follow. */
+/**
+ * Returns the contents of the block GRAPH.restored before its lists (graph-layout.ts), and the number of lists that
+ * follow.
+ */
 async function restoredBlockOf({ links, levels }: Nodes, rows: number): Promise<{ head: Int32Array; lists: number }> {
   // A counting sort: `next[level]` first counts the rows of a level, and then is the position of the next such row.
   const next = new Int32Array(MAX_LEVEL + 1);
@@ -155,7 +161,7 @@ async function restoredBlockOf({ links, levels }: Nodes, rows: number): Promise<
 /** Validates the lists of a frame that begins with node `first`, and replaces its node numbers with links to rows. */
 function translateLists({ links, levels }: Nodes, first: number, m: number, words: Int32Array): void {
   for (let node = first, at = 0; at < words.length; node++) {
-    // A link to the row itself with another generation is stale, as a link to a removed row is.
+    // Represents a link to a removed row as a link to the row itself with another generation, which is equally stale.
     const stale = links[node] ^ 1;
     for (let layer = 0; layer <= levels[node]; layer++) {
       for (const end = at + (layer === 0 ? 2 * m : m); at < end; at++) {

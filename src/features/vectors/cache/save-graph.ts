@@ -1,5 +1,5 @@
 /**
- * Writes the linked rows of a graph to a file (graph-file.ts) while commands and linkers go on. The file is not a
+ * Writes the linked rows of a graph to a file (graph-file.ts) while commands and builders continue. The file is not a
  * point-in-time snapshot and need not be one: any set of links between the right vectors is a valid graph.
  */
 import { newArray } from '../../../../native-free-shm/system-room.ts';

@@ -12,7 +12,9 @@ export interface Action {
   readonly title: string;
   readonly text?: string;
   readonly fields?: readonly ActionField[];
-  /** A choice, and the further fields of each of its options. Their values follow those of `fields`. */
+  /**
+   * A drop-down list, with the additional fields of each option. In `run`, their values follow the values of `fields`.
+   */
   readonly choice?: { readonly label: string; readonly fields: Readonly<Record<string, readonly ActionField[]>> };
   /** The label of the confirm button. */
   readonly confirm: string;

@@ -35,7 +35,7 @@ interface AppFrameProps {
   readonly onSignOut: () => void;
 }
 
-/** Shows the view that the address names, and keeps the title of the document up to date. */
+/** Shows the view selected by the URL fragment, and keeps the document title up to date. */
 export function AppFrame({ session, onSignOut }: AppFrameProps) {
   const [routes] = useState(watchRoute);
   const route = routes.value;
@@ -114,8 +114,8 @@ interface BannersProps {
 }
 
 /**
- * Says why the server is not ready, whether its disk is slow, and why stats are missing or stale. A rejected INFO
- * affects only the views that show it.
+ * Shows why the server is not ready, whether its disk is slow, and why statistics are missing or stale. If the server
+ * rejects the statistics request, the error appears only in the views that use the statistics.
  */
 function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
   const isRefusal = failure instanceof CommandError;

@@ -1,12 +1,12 @@
 /**
- * Keys and values are bytes, not text. The page keeps them as strings with one character per byte (U+0000 to U+00FF):
- * these can be compared and be keys of a Map. They become text only when they are shown.
+ * Keys and values are binary. The page stores them as strings with one character per byte (U+0000 to U+00FF), so that
+ * they can be compared and used as Map keys. They are decoded to text only for display.
  */
 export type Bytes = string;
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
-/** A long list of arguments would not fit on the stack. */
+/** The maximum number of arguments per String.fromCharCode call. Too many arguments would overflow the stack. */
 const CHUNK = 8192;
 
 /** Encodes text as UTF-8. A lone surrogate becomes U+FFFD. */
@@ -41,19 +41,22 @@ function escapeByte(byte: string): string {
   return `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
 }
 
-/** Returns the bytes as one line for the screen. What cannot be seen is written as an escape (`\n`, `\x00`). */
+/** Formats the bytes as one line for display. Non-printable characters are escaped (`\n`, `\x00`). */
 export function shownBytes(bytes: Bytes): string {
   const text = textOfBytes(bytes);
   if (text !== null) return text.replace(UNSEEN, escapeCharacter);
   return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? escapeByte(byte));
 }
 
-/** Returns the bytes in quotes, so that they can be told from their escapes. The console reads the same form. */
+/**
+ * Formats the bytes in double quotes, with quotes and backslashes escaped, so the result is unambiguous. The console
+ * accepts the same syntax.
+ */
 export function quotedBytes(bytes: Bytes): string {
   return `"${shownBytes(bytes.replace(/["\\]/g, '\\$&'))}"`;
 }
 
-/** Returns at most the first `max` bytes, without cutting a character in two. */
+/** Returns at most the first `max` bytes, without splitting a UTF-8 sequence. */
 export function beginningOf(bytes: Bytes, max: number): Bytes {
   if (bytes.length <= max) return bytes;
   let end = max;
@@ -61,12 +64,15 @@ export function beginningOf(bytes: Bytes, max: number): Bytes {
   return bytes.slice(0, end);
 }
 
-/** Returns false for bytes that are better shown as numbers. */
+/** Returns true if the bytes are valid UTF-8 without NUL. Other values are better shown in hexadecimal. */
 export function isText(bytes: Bytes): boolean {
   return !bytes.includes('\0') && textOfBytes(bytes) !== null;
 }
 
-/** Returns true if an input field gives these bytes back as they were. Fields turn all line breaks into one kind. */
+/**
+ * Returns true if the bytes survive a round trip through an input field. Fields normalize line breaks, so a CR does not
+ * survive.
+ */
 export function isEditable(bytes: Bytes): boolean {
   return isText(bytes) && !bytes.includes('\r');
 }

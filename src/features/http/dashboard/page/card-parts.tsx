@@ -1,4 +1,4 @@
-/** The parts of cards that list facts. */
+/** Components for cards that list named values. */
 import type { ComponentChildren } from 'preact';
 import { percent } from './units.ts';
 
@@ -10,7 +10,7 @@ interface PartProps {
   readonly children: ComponentChildren;
 }
 
-/** Shows one subject of a card: its state, and the facts that are its children. */
+/** Shows one section of a card: a title, a status tag, an optional progress bar, and its `Fact` children. */
 export function Part({ title, state, isBad = false, progress, children }: PartProps) {
   return (
     <div class="part">

@@ -10,7 +10,10 @@ import { shortBytes, shortDuration, shortNumber, wholeNumber } from './units.ts'
 
 type Client = Readonly<Record<string, string>>;
 
-/** The list of a server with many clients is long, so the page asks less often than for the charts. */
+/**
+ * The polling interval. It is longer than that of the charts, because CLIENT LIST is large on a server with many
+ * clients.
+ */
 const EVERY_MS = 5000;
 const SHOWN = 100;
 const FLAG_NAMES = Object.entries({

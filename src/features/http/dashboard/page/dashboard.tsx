@@ -8,7 +8,7 @@ import { ConnectionError, type Login, LoginError, ServerApi } from './server-api
 import { SignIn } from './sign-in.tsx';
 import { applyTheme } from './theme-choice.tsx';
 
-/** Redis accepts any client as this user, unless the user has a password. */
+/** The login that is tried when none is stored. It succeeds if the default user has no password. */
 const NO_PASSWORD: Login = { user: 'default', password: '' };
 
 function Dashboard() {

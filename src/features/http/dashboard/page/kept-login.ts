@@ -1,6 +1,6 @@
 /**
- * The login is kept until the tab is closed, so that the page can be loaded again. Other tabs and later visits do not
- * see it.
+ * Stores the login in sessionStorage, so that it survives a page reload. It is discarded when the tab closes, and is
+ * not visible to other tabs.
  */
 import type { Login } from './server-api.ts';
 
@@ -11,18 +11,18 @@ export function keptLogin(): Login | null {
   try {
     return JSON.parse(sessionStorage.getItem(NAME) ?? 'null');
   } catch {
-    return null; // A browser can refuse the storage.
+    return null; // The browser may deny access to storage.
   }
 }
 
-/** Stores the login, with its password in plain text, in sessionStorage. A refusal of the browser is ignored. */
+/** Stores the login, with its password in plain text, in sessionStorage. Storage errors are ignored. */
 export function keepLogin(login: Login): void {
   try {
     sessionStorage.setItem(NAME, JSON.stringify(login));
   } catch {}
 }
 
-/** Removes the kept login, if there is one. It never throws. */
+/** Removes the stored login, if there is one. Never throws. */
 export function forgetLogin(): void {
   try {
     sessionStorage.removeItem(NAME);

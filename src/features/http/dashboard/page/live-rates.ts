@@ -1,4 +1,4 @@
-/** Computes what happened between two snapshots, because the server only counts from its start. */
+/** Computes rates from two snapshots, because the server reports only cumulative counters. */
 import { grownBy, secondsBetween } from '../load-sample.ts';
 import type { ServerSnapshot } from './server-snapshot.ts';
 
@@ -12,7 +12,10 @@ export interface CommandRate {
   readonly load: number;
 }
 
-/** Returns the commands that ran, those that took most time first. The dashboard's own calls are left out. */
+/**
+ * Returns the commands that ran between the snapshots, sorted by descending execution time. Excludes the dashboard's
+ * own calls.
+ */
 export function commandRates(before: ServerSnapshot, now: ServerSnapshot): CommandRate[] {
   const seconds = secondsBetween(before, now);
   const earlier = new Map(before.info.groups('cmdstat_'));
@@ -35,9 +38,9 @@ export function commandRates(before: ServerSnapshot, now: ServerSnapshot): Comma
 export interface ShardRate {
   readonly keys: number;
   readonly bytes: number;
-  /** The share of the time in which it ran commands. */
+  /** The fraction of time for which the shard was executing commands. */
   readonly load: number;
-  /** The number of waits for its latch per second. */
+  /** The number of waits for the shard's latch per second. */
   readonly latchWaits: number;
   /** Bytes of the journal that are not on stable storage. */
   readonly unsynced: number;
@@ -66,15 +69,15 @@ export function shardRates(before: ServerSnapshot, now: ServerSnapshot): ShardRa
 }
 
 export interface LatchRates {
-  /** It is null if no latch was taken. */
+  /** The mean number of commands per latch acquisition, or null if no latch was acquired. */
   readonly commandsPerHold: number | null;
-  /** The share of the workers' busy time in which they spun for latches. */
+  /** The fraction of the workers' busy time spent spinning on latches. */
   readonly spinning: number;
-  /** The mean number of clients whose command was parked behind a busy latch. */
+  /** The mean number of clients whose command was parked, waiting for a latch. */
   readonly waitingClients: number;
 }
 
-/** Returns the means of all workers between two snapshots. */
+/** Returns the latch statistics between two snapshots, averaged over all workers. */
 export function latchRates(before: ServerSnapshot, now: ServerSnapshot): LatchRates {
   const grown = (field: string) => grownBy(before.info.number(field), now.info.number(field));
   const [holds, busyMicros] = [grown('latch_holds'), grown('eventloop_duration_sum')];

@@ -1,4 +1,4 @@
-/** Asks the server for its statistics once a second, for as long as somebody is signed in. */
+/** Polls the server's statistics once per second while a user is signed in. */
 
 import { signal } from '@preact/signals';
 import type { ServerSample } from '../../../../diagnosis/evidence.ts';
@@ -12,7 +12,9 @@ import { type ServerSnapshot, takeSnapshot } from './server-snapshot.ts';
 const EVERY_MS = 1000;
 /** The number of snapshots over which tables show the average. */
 const AVERAGED = 10;
-/** A page that nobody sees still collects samples for its longer ranges. */
+/**
+ * The polling interval while the page is hidden. Polling continues, so that the longer chart ranges still get samples.
+ */
 const EVERY_MS_HIDDEN = 10_000;
 
 type Snapshot = ServerSnapshot & Pick<ServerSample, 'hotKeys'>;
@@ -23,25 +25,28 @@ export interface LiveState {
   /** The latest snapshot, or null before the first answer. */
   readonly now: ServerSnapshot | null;
   /**
-   * An earlier snapshot, or null at the beginning. Tables show the average since then, because numbers that jump each
-   * second cannot be read.
+   * An earlier snapshot, or null if there is none yet. Tables show the average since that snapshot, because values that
+   * change every second are hard to read.
    */
   readonly before: ServerSnapshot | null;
-  /** The reason why there are no newer statistics, or null. */
+  /** The error of the latest poll, or null if it succeeded. */
   readonly failure: Error | null;
 }
 
-/** Polls from its construction until `stop`. A refused login ends the polling, and calls `onLoginRefused`. */
+/**
+ * Polls from construction until `stop`. If the server rejects the credentials, polling stops and `onLoginRefused` is
+ * called.
+ */
 export class LiveStats {
   readonly state = signal<LiveState>({ now: null, before: null, failure: null });
   /** The reasons why the server is not ready. */
   readonly reasons = signal<readonly NotReady[]>([]);
-  /** What limits the server, or null if the latest snapshots are missing or cannot be compared. */
+  /** The diagnosed bottleneck of the server, or null if the latest snapshots are missing or cannot be compared. */
   readonly diagnosis = signal<Diagnosis | null>(null);
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
   private readonly onLoginRefused: (error: LoginError) => void;
-  /** The last snapshots of the same run of the server, oldest first. */
+  /** The latest snapshots with the same run ID, oldest first. */
   private recent: Snapshot[] = [];
   private timer = 0;
   private hasHistory = false;
@@ -87,7 +92,7 @@ export class LiveStats {
     this.timer = setTimeout(() => void this.poll(), Math.max(100, everyMs - (performance.now() - began)));
   }
 
-  /** Reads HOTKEYS only while it can change the verdict, so that the page usually runs no command. */
+  /** Runs HOTKEYS GET only while its result can affect the diagnosis, so that the page usually runs no command. */
   private async readHotKeys(): Promise<HotKeysSession | null> {
     const kind = this.diagnosis.value?.kind;
     if (!this.mayReadHotKeys || (kind !== 'hot-shard' && kind !== 'hot-key')) return null;
@@ -95,13 +100,17 @@ export class LiveStats {
       return parseHotKeys(await this.api.run(['HOTKEYS', 'GET']));
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      // The evidence then says that keys were not tracked. The server logs each NOPERM, so the page asks only once.
+      // Without a result, the diagnosis reports that keys were not tracked. The server logs each NOPERM, so do not
+      // retry after one.
       this.mayReadHotKeys = !error.isForbidden;
       return null;
     }
   }
 
-  /** The reasons stay if only the statistics fail: a member without a group answers nothing but the health checks. */
+  /**
+   * Updates `reasons` from `/readyz`. This is independent of the statistics request, because a Raft member that has not
+   * joined a group answers only health checks.
+   */
   private async askReadiness(): Promise<void> {
     let reasons: NotReady[] = [];
     try {
@@ -112,8 +121,8 @@ export class LiveStats {
   }
 
   /**
-   * Returns true after NOPERM. Polling then slows down, because rights seldom change and the server counts and logs
-   * each refusal.
+   * Returns true if the latest poll failed with NOPERM. Polling then slows down, because permissions rarely change and
+   * the server counts and logs each denial.
    */
   private isForbidden(): boolean {
     const { failure } = this.state.value;
@@ -122,7 +131,7 @@ export class LiveStats {
 
   private accept(now: Snapshot): void {
     const last = this.recent.at(-1);
-    // After a restart, and after the clock was set back, there is nothing to compare with.
+    // After a server restart, or after its clock was set back, the earlier snapshots are not comparable.
     if (last?.runId !== now.runId || last.timeMs >= now.timeMs) {
       this.history.interrupt();
       this.recent = [];

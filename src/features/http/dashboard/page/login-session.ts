@@ -1,4 +1,4 @@
-/** The state that lasts from signing in to signing out, also while other views are shown. */
+/** The state that lasts from sign-in to sign-out, and is preserved when the user switches views. */
 
 import { ConsoleLog } from './console/console-log.ts';
 import { BigKeySearch } from './hot-spots/big-key-search.ts';
@@ -6,7 +6,7 @@ import { KeyList } from './keys/key-list.ts';
 import { LiveStats } from './live-stats.ts';
 import { type LoginError, ServerApi } from './server-api.ts';
 
-/** Begins to poll the statistics at once. `end` stops that, and the search for big keys. */
+/** Starts polling the statistics immediately. `end` stops the polling and any running search for big keys. */
 export class Session {
   readonly api: ServerApi;
   readonly live: LiveStats;

@@ -1,11 +1,11 @@
-/** An answer of the server that a view asks for again and again while it is open. */
+/** A Preact hook that polls the server while a view is open. */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { CommandError } from './server-api.ts';
 
 export interface Polled<T> {
   /** The latest answer, or null before the first. */
   readonly value: T | null;
-  /** The refusal of the server, or null. Lost connections are shown by the frame of the page. */
+  /** The server's error reply, or null. Connection errors are not reported here; AppFrame shows them. */
   readonly error: CommandError | null;
   readonly refresh: () => void;
 }

@@ -1,11 +1,11 @@
 /**
- * The samples of the last minutes, hours and of a day. Longer ranges have longer steps, so each needs the same memory
- * and time to draw.
+ * The chart samples for the last 5 minutes, hour and day. Longer ranges use longer intervals, so each range needs the
+ * same memory and drawing time.
  */
 import { emptySample, type Sample, sampleBetween, type Totals } from '../load-sample.ts';
 
 const SAMPLES = 300;
-/** Timers are not exact. */
+/** A reading may arrive this much before its interval has elapsed and still be used, because timers are imprecise. */
 const EARLY_MS = 500;
 
 export const RANGES = [
@@ -27,14 +27,14 @@ class RangeSamples {
   }
 
   add(now: Totals): void {
-    // The clock of the server was set back, and a chart's time must run from left to right.
+    // Discard the samples if the server's clock was set back, because a chart's timestamps must increase.
     if (now.timeMs < (this.samples.at(-1)?.timeMs ?? 0)) this.clear();
     if (this.last !== null && now.timeMs - this.last.timeMs < this.stepMs - EARLY_MS) return;
     if (this.last !== null) this.push(sampleBetween(this.last, now));
     this.last = now;
   }
 
-  /** Ends the lines of the charts here. They begin anew with the next snapshots. */
+  /** Inserts a gap into the charts. The lines resume with the next snapshots. */
   interrupt(): void {
     if (this.last === null) return;
     this.push(emptySample(this.last.timeMs + 1));
@@ -56,7 +56,7 @@ class RangeSamples {
 export class SampleHistory {
   private readonly ranges = new Map(RANGES.map((range) => [range, new RangeSamples(range.ms)]));
 
-  /** Takes the samples that the server has kept, oldest first. Call it before the first `add`. */
+  /** Adds the history that the server has stored, oldest first. Call it before the first `add`. */
   begin(samples: readonly Sample[]): void {
     for (const range of this.ranges.values()) for (const sample of samples) range.push(sample);
   }
@@ -71,8 +71,9 @@ export class SampleHistory {
   }
 
   /**
-   * Returns the samples, oldest first. A long range ends with samples of the shorter ones, since it has none of the
-   * last minutes itself. The array is always a new copy, because a chart renders again only when a prop changes.
+   * Returns the samples of `range`, oldest first. A long range has no samples for the most recent minutes yet, so
+   * samples from the shorter ranges are appended. The array is always a new copy, because a chart re-renders only when
+   * a prop changes.
    */
   samples(range: Range): readonly Sample[] {
     const own = this.ranges.get(range)?.samples ?? [];

@@ -12,7 +12,7 @@ export type Answer = Reply | CommandError;
 /** The name of a command, then its arguments. */
 export type Command = readonly (Bytes | number)[];
 
-/** The server has refused a command. */
+/** The server replied with an error. */
 export class CommandError extends Error {
   get isForbidden(): boolean {
     return this.message.startsWith('NOPERM');
@@ -22,7 +22,7 @@ export class CommandError extends Error {
 /** The user name or password is wrong, or is missing where one is needed. */
 export class LoginError extends Error {}
 
-/** There was no answer, or none from this server. */
+/** The request got no response, or a response that did not come from this server. */
 export class ConnectionError extends Error {}
 
 /** A reason why the server is not ready. */
@@ -39,7 +39,9 @@ export class ServerApi {
   private readonly authorization: string;
   private readonly isLoad: boolean;
 
-  /** With `isLoad` the charts count the commands, because they are the user's and not the page's. */
+  /**
+   * With `isLoad`, the commands count as ordinary load in the charts. Use it for commands that the user has entered.
+   */
   constructor(login: Login, isLoad = false) {
     this.isLoad = isLoad;
     this.login = login;
@@ -77,7 +79,7 @@ export class ServerApi {
     return this.request('/figures/history');
   }
 
-  /** Returns why the server is not ready. It needs no rights. */
+  /** Returns the reasons why the server is not ready, from `/readyz`. Requires no permissions. */
   async readiness(): Promise<NotReady[]> {
     const response = await this.fetch('/readyz');
     const body = await response.text().catch(() => '');
@@ -117,7 +119,7 @@ export class ServerApi {
   }
 }
 
-/** Returns text as it is, and other bytes in base64. */
+/** Encodes an argument for JSON: valid UTF-8 as a string, and other bytes as `{ base64 }`. */
 function encodeArgument(argument: Bytes | number): string | { base64: string } {
   if (typeof argument === 'number') return String(argument);
   return textOfBytes(argument) ?? { base64: btoa(argument) };

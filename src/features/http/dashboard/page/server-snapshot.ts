@@ -1,4 +1,4 @@
-/** What the server tells about itself at one moment: the text of INFO, and the statistics of its threads and shards. */
+/** One reading of the server's statistics: the INFO fields, and the counters of each worker and shard. */
 import type { Totals } from '../load-sample.ts';
 import { textOfBytes } from './byte-string.ts';
 import type { ServerApi } from './server-api.ts';
@@ -6,9 +6,9 @@ import type { ServerApi } from './server-api.ts';
 export interface ShardStats {
   readonly keys: number;
   readonly bytes: number;
-  /** The number of waits for its latch since the start. */
+  /** The number of waits for the shard's latch since the server started. */
   readonly latchWaits: number;
-  /** The time that its commands took, since the start. Not all commands are timed, so it is an estimate. */
+  /** The total execution time of the shard's commands. This is an estimate, because not all commands are timed. */
   readonly busyMicros: number;
   readonly journalHead: number;
   readonly journalWritten: number;
@@ -21,7 +21,7 @@ export interface ShardStats {
 }
 
 export interface WorkerStats {
-  /** The time in which its event loop was not idle, since the start. */
+  /** The total time for which the worker's event loop was not idle. */
   readonly busyMs: number;
   readonly clients: number;
 }
@@ -38,7 +38,7 @@ export interface ServerSnapshot extends Stats {
   readonly info: InfoFields;
 }
 
-/** The fields in a text of INFO, without their sections. A missing field reads as '' or 0. */
+/** The fields of an INFO reply, ignoring sections. A missing field reads as '' or 0. */
 export class InfoFields {
   readonly fields: ReadonlyMap<string, string>;
 
@@ -55,7 +55,10 @@ export class InfoFields {
     return Number.parseFloat(this.text(name)) || 0;
   }
 
-  /** Returns fields such as `cmdstat_get:calls=3,usec=12`, by what follows the prefix. */
+  /**
+   * Parses the fields that start with `prefix`, such as `cmdstat_get:calls=3,usec=12`. Each name is returned without
+   * the prefix.
+   */
   groups(prefix: string): [name: string, values: Readonly<Record<string, number>>][] {
     return this.texts(prefix).map(([name, value]) => [name, numbersOf(value)]);
   }
@@ -66,7 +69,7 @@ export class InfoFields {
   }
 }
 
-/** Returns the values of a text such as `a=1,b=2` by their names. */
+/** Parses a string such as `a=1,b=2` into an object. */
 export function textsOf(text: string, separator = ','): Record<string, string> {
   const pairs = text.split(separator).filter((pair) => pair.includes('='));
   return Object.fromEntries(pairs.map((pair) => [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)]));

@@ -1,4 +1,4 @@
-/** Formats numbers as people read them: three digits and a unit. */
+/** Formats numbers for display, with three significant digits and a unit. */
 
 const LARGE = ['', ' k', ' M', ' G', ' T'];
 const BYTES = [' B', ' KB', ' MB', ' GB', ' TB'];
@@ -41,7 +41,7 @@ export function shortMicros(micros: number): string {
   return `${threeDigits(micros / 1e6)} s`;
 }
 
-/** Formats a share, of which 1 is the whole: 0.125 gives `12.5 %`. */
+/** Formats a fraction as a percentage: 0.125 gives `12.5 %`. */
 export function percent(share: number): string {
   return `${threeDigits(share * 100)} %`;
 }

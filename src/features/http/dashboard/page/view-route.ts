@@ -1,6 +1,6 @@
 /**
- * The route says which view is shown, and of which key. It is part of the address, so the buttons of the browser work,
- * and a view can be a bookmark.
+ * A route identifies the current view and the selected key. It is stored in the URL fragment, so that the browser's
+ * history and bookmarks work.
  */
 
 import { type Signal, signal } from '@preact/signals';
@@ -12,13 +12,13 @@ export type View = (typeof VIEWS)[number];
 export interface Route {
   readonly view: View;
   readonly db: number;
-  /** In the view of search it is the name of an index. */
+  /** The selected key. In the search view, this is the name of an index. */
   readonly key: Bytes | null;
 }
 
 /**
- * Returns the address of a route. Addresses are text, so a key that is not text has its bytes in base64, in another
- * parameter.
+ * Returns the URL fragment of a route. A key that is not valid UTF-8 is encoded in base64, in the `bytes` parameter
+ * instead of `key`.
  */
 export function addressOf({ view, db, key }: Route): string {
   const parameters = new URLSearchParams();
@@ -29,7 +29,7 @@ export function addressOf({ view, db, key }: Route): string {
   return `#/${view}${parameters.size === 0 ? '' : `?${parameters}`}`;
 }
 
-/** Parses the form of `addressOf`. Invalid parts become the overview, database 0, and no key. */
+/** Parses a fragment created by `addressOf`. Invalid parts default to the overview, database 0, and no key. */
 export function routeOf(address: string): Route {
   const [path, query] = address.replace(/^#\/?/, '').split('?', 2);
   const parameters = new URLSearchParams(query);
@@ -48,7 +48,7 @@ function keyOf(parameters: URLSearchParams): Bytes | null {
   }
 }
 
-/** Follows the address of the page. */
+/** Returns a signal that is updated whenever the URL fragment changes. */
 export function watchRoute(): Signal<Route> {
   const route = signal(routeOf(location.hash));
   addEventListener('hashchange', () => {

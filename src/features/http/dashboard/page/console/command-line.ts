@@ -1,11 +1,14 @@
-/** Reads a line of the console as redis-cli does: words, with quotes around those that contain blanks or escapes. */
+/** Splits a console line into arguments as redis-cli does. Arguments that contain spaces or escapes are quoted. */
 import { type Bytes, bytesOfText } from '../byte-string.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
-/** Matches a word in double quotes, one in single quotes, or one without; then a blank or the end. */
+/** Matches a double-quoted, single-quoted or unquoted argument, followed by whitespace or the end of the line. */
 const WORD = /\s*(?:"((?:\\[\s\S]|[^"\\])*)"|'((?:\\'|[^'])*)'|([^\s"']\S*))(?=\s|$)/y;
 
-/** Splits a line into words. Returns null if a quote is missing, or does not end its word. */
+/**
+ * Splits a line into arguments. Returns null if a quote is not closed, or a closing quote is not followed by
+ * whitespace.
+ */
 export function wordsOf(line: string): Bytes[] | null {
   const words: Bytes[] = [];
   const text = line.trimEnd();
@@ -20,7 +23,7 @@ export function wordsOf(line: string): Bytes[] | null {
   return words;
 }
 
-/** Returns the bytes of a text with escapes. `\x80` is one byte, and `ä` is two. */
+/** Resolves the escapes and encodes the rest as UTF-8: `\x80` becomes one byte, and `ä` becomes two. */
 function unescaped(text: string): Bytes {
   const parts = text.matchAll(/\\x([0-9a-f]{2})|\\([\s\S])|[^\\]+/gi);
   return [...parts]

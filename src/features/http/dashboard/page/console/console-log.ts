@@ -1,4 +1,4 @@
-/** The console's lines and their answers. They last until the user signs out, and are stored nowhere. */
+/** The commands entered in the console and their replies. They are kept only in memory, until the user signs out. */
 
 import { signal } from '@preact/signals';
 import type { Command, ServerApi } from '../server-api.ts';
@@ -7,11 +7,14 @@ import { wordsOf } from './command-line.ts';
 import { replyText } from './reply-text.ts';
 
 const KEPT_ENTRIES = 200;
-/** Each line has a session of its own, so these would have no effect, or no end. */
+/**
+ * Commands that the console rejects. Each line runs in its own session, so they would have no effect or would never
+ * finish.
+ */
 const NEEDS_CONNECTION = new Set(
   'AUTH HELLO RESET QUIT MULTI EXEC DISCARD WATCH UNWATCH MONITOR SUBSCRIBE PSUBSCRIBE SSUBSCRIBE'.split(' '),
 );
-/** Matches the commands whose replies are text with lines. */
+/** Matches the commands that reply with multi-line text. */
 const REPLIES_TEXT = /^(INFO|CLIENT (LIST|INFO)|LATENCY (DOCTOR|GRAPH)|MEMORY DOCTOR|LOLWUT)\b/i;
 
 export interface ConsoleEntry {
@@ -35,7 +38,7 @@ export class ConsoleLog {
     this.api = api;
   }
 
-  /** Loads the descriptions of the commands. A user without the right to see them has no completion. */
+  /** Loads the command documentation. A user without permission to run COMMAND DOCS gets no completion. */
   async loadHelp(): Promise<void> {
     if (this.help.value.length === 0) this.help.value = await readCommandHelp(this.api).catch(() => []);
   }

@@ -3,11 +3,14 @@ import { beginningOf, quotedBytes, shownBytes } from '../byte-string.ts';
 import type { Reply } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
 
-/** A longer reply would keep the browser busy. */
+/** Longer replies are truncated, because rendering them would block the browser. */
 const MAX_LINES = 1000;
 const MAX_BYTES = 100_000;
 
-/** Returns the text of a reply. `isText` means that the reply is text with lines of its own, like that of INFO. */
+/**
+ * Formats a reply for display. `isText` means that the reply is multi-line text, like that of INFO, and is shown
+ * unquoted.
+ */
 export function replyText(reply: Reply, isText: boolean): string {
   if (typeof reply === 'string' && isText) return reply.split(/\r?\n/).map(shownBytes).join('\n').trimEnd();
   const lines: string[] = [];

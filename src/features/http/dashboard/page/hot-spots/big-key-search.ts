@@ -1,6 +1,6 @@
 /**
- * Finds the keys that need most memory, by asking for the size of each. The server does other work for at least half of
- * the time.
+ * Finds the keys that use the most memory, with SCAN and MEMORY USAGE. After each step it pauses for as long as the
+ * step took, so it occupies the server at most half of the time.
  */
 
 import { signal } from '@preact/signals';
@@ -27,7 +27,7 @@ export interface BigKeysState {
   readonly error: Error | null;
 }
 
-/** Searches all databases, and publishes the 20 largest keys in `state`. An error ends up there, too. */
+/** Searches all databases, and publishes the 20 largest keys, or an error, in `state`. */
 export class BigKeySearch {
   readonly state = signal<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
   private readonly api: ServerApi;

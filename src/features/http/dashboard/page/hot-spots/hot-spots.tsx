@@ -1,11 +1,11 @@
-/** The view of the largest costs: keys by time and traffic, keys by memory, and slow commands. */
+/** The Hot spots view: the top keys by CPU time, traffic and memory, and the slow log. */
 
 import type { Session } from '../login-session.ts';
 import { BigKeysCard } from './big-keys-card.tsx';
 import { HotKeysCard } from './hot-keys-card.tsx';
 import { SlowCommandsCard } from './slow-commands-card.tsx';
 
-/** Shows three cards. The search for big keys belongs to the session, so it goes on while other views are shown. */
+/** Shows three cards. The search for big keys belongs to the session, so it continues while other views are shown. */
 export function HotSpots({ session }: { session: Session }) {
   return (
     <>

@@ -28,7 +28,7 @@ async function readSlowLog(api: ServerApi): Promise<SlowCommand[]> {
   }));
 }
 
-/** Polls the 30 newest entries every two seconds. Their ages follow the browser's clock. */
+/** Polls the 30 newest slow log entries every two seconds. Their ages are computed with the browser's clock. */
 export function SlowCommandsCard({ api }: { api: ServerApi }) {
   const { value, error } = usePolled(2000, () => readSlowLog(api));
   return (

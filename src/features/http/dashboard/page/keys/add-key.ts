@@ -29,7 +29,7 @@ const NEW_VALUES: Readonly<Record<string, NewValue>> = {
 /** Creates a key together with its expiry time, in one step. Returns false if the key exists. Throws CommandError. */
 async function createKey(api: ServerApi, db: number, write: Command, ttlMs: number | null): Promise<boolean> {
   const name = String(write[1]);
-  // SET can do all of it, so a string needs no right to run scripts.
+  // SET with NX and PX does this in one command, so creating a string needs no permission to run scripts.
   if (write[0] === 'SET') return (await api.run(ttlMs === null ? write : [...write, 'PX', ttlMs], db)) !== null;
   const writes = ttlMs === null ? [write] : [write, ['PEXPIRE', name, ttlMs]];
   return writeIf(api, db, { name, read: ['EXISTS', name], expected: '0', writes });

@@ -1,4 +1,7 @@
-/** A Bloom filter: its sizes, and whether it has an item. The items themselves are not stored. */
+/**
+ * Shows the parameters of a Bloom filter, and tests an item for membership. A filter does not store its items, so they
+ * cannot be listed.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import { bytesOfText } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';

@@ -1,12 +1,13 @@
 /**
- * Changes a key only if it is as expected. HTTP requests share no session, so WATCH cannot do that, and a script does.
+ * Compare-and-set for a key, implemented as a Lua script. WATCH cannot be used, because HTTP requests do not share a
+ * session.
  */
 import type { Bytes } from '../byte-string.ts';
 import type { Command, ServerApi } from '../server-api.ts';
 
 /**
- * ARGV has the expected reply, then each command behind the number of its words. Rights are checked first, because
- * nothing is undone.
+ * ARGV contains the expected reply of the read, then each command preceded by its argument count. The script checks all
+ * ACL permissions first, because it cannot roll back a write.
  */
 const SCRIPT = `local commands, at = {}, 2
 while at <= #ARGV do
@@ -25,18 +26,18 @@ end
 return 1`;
 
 export interface CheckedWrite {
-  /** The only key of all commands. */
+  /** The key that all the commands access. They must access no other key. */
   readonly name: Bytes;
   /** A command that replies with a string or a number. */
   readonly read: Command;
   readonly expected: Bytes;
-  /** Only the first of them may be one that can fail. */
+  /** The write commands. There is no rollback, so only the first may be a command that can fail. */
   readonly writes: readonly Command[];
 }
 
 /**
- * Runs the read and the writes atomically. Returns false, and writes nothing, if the read has another reply. Throws
- * CommandError.
+ * Runs the read and the writes atomically. Returns false and writes nothing if the reply to `read` differs from
+ * `expected`. Throws CommandError.
  */
 export async function writeIf(
   api: ServerApi,

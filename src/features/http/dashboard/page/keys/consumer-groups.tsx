@@ -1,4 +1,4 @@
-/** The consumer groups of a stream: how far each is behind, and what its consumers have not acknowledged. */
+/** Shows the consumer groups of a stream, with their lag and the pending entries of their consumers. */
 import { useState } from 'preact/hooks';
 import { type Bytes, shownBytes } from '../byte-string.ts';
 import { usePolled } from '../polled-answer.ts';
@@ -10,7 +10,7 @@ import type { ShownKey } from './shown-key.ts';
 const EVERY_MS = 3000;
 const SHOWN = 100;
 
-/** Asks again and again for a list of maps, as XINFO has them. */
+/** Polls a command that replies with a list of maps, such as XINFO GROUPS, and converts each map to an object. */
 function useRecords({ api, db }: ShownKey, command: Command) {
   return usePolled(EVERY_MS, async () =>
     ((await api.run(command, db)) as Reply[]).map((record) => Object.fromEntries(pairsOf(record))),

@@ -15,7 +15,10 @@ interface ElementTableProps extends ShownKey {
   readonly kind: ValueKind;
 }
 
-/** Reads the current page again when `version` changes. The key's `bytes` make the pages of large elements shorter. */
+/**
+ * Reloads the current page when `version` changes. The page size is reduced if the key's `bytes` indicate large
+ * elements.
+ */
 export function ElementTable(props: ElementTableProps) {
   const { api, db, name, kind, version, bytes, ask } = props;
   /** The start positions of all pages up to the current one. */

@@ -1,5 +1,6 @@
 /**
- * The value of a JSON key, or a part of it. The server lays out the text, because JSON.parse would round long numbers.
+ * Shows the value of a JSON key, or the result of a path. The server formats the JSON, because JSON.parse would round
+ * long numbers.
  */
 import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';

@@ -32,7 +32,8 @@ export function KeyBrowser({ session, route }: { session: Session; route: Route 
   }, [db]);
   const [isTree, setIsTree] = useState(false);
   const [action, setAction] = useState<Action | null>(null);
-  // The field of the filter keeps what the user has typed, so a pattern from the tree needs a new one.
+  // The filter input is uncontrolled and keeps what the user typed. Incrementing this key remounts it, so it shows a
+  // pattern chosen in the tree.
   const [listed, setListed] = useState(0);
   const list = (text: string) => {
     void keys.find({ ...state.filter, text });

@@ -1,6 +1,6 @@
 /**
- * The keys of a database in pages, found with SCAN. A search for rare names passes many keys, but in small steps: other
- * clients' commands run between them.
+ * Lists the keys of a database in pages, using SCAN. A filter with few matches scans many keys, but in small steps, so
+ * other clients' commands run in between.
  */
 
 import { type Signal, signal } from '@preact/signals';
@@ -32,21 +32,21 @@ export interface KeyListState {
   readonly page: number;
   readonly hasMore: boolean;
   readonly isBusy: boolean;
-  /** The approximate number of keys that this search has passed. */
+  /** The approximate number of keys that this search has scanned. */
   readonly passed: number;
   readonly error: Error | null;
 }
 
 const NOTHING = { rows: [], page: 0, hasMore: false, isBusy: false, passed: 0, error: null };
 
-/** Publishes pages of 100 keys in `state`, and errors, too. Each `find` replaces the search before it. */
+/** Publishes pages of 100 keys, or an error, in `state`. Each `find` cancels the previous search. */
 export class KeyList {
   readonly state: Signal<KeyListState>;
   private readonly api: ServerApi;
-  /** Names that SCAN has found, in this order. It can name a key twice. */
+  /** The names that SCAN has returned, in order. This is a set, because SCAN can return a key twice. */
   private names = new Set<Bytes>();
   private cursor: Bytes | null = '0';
-  /** Counts the searches: answers for earlier ones are too late. */
+  /** Incremented for each search, so that late replies to an earlier search can be ignored. */
   private search = 0;
 
   constructor(api: ServerApi) {
@@ -61,7 +61,7 @@ export class KeyList {
     this.state.value = { ...NOTHING, filter };
     await this.guard(async () => {
       const { db, text } = filter;
-      // A whole name is found at once.
+      // Look up the filter text as an exact key name first, so that an exact match appears without scanning.
       if (text !== '' && !isPattern(text)) {
         const name = bytesOfText(text);
         const found = await this.api.run(['TYPE', name], db);
@@ -75,7 +75,7 @@ export class KeyList {
     await this.guard(() => this.show(page));
   }
 
-  /** Ends a search that takes too long. What it has found stays. */
+  /** Cancels the running search, and keeps the keys found so far. */
   stop(): void {
     this.search++;
     this.change({ isBusy: false });
@@ -99,7 +99,7 @@ export class KeyList {
   private async show(page: number): Promise<void> {
     const { search } = this;
     const end = (page + 1) * PAGE_KEYS;
-    // One more name than is shown tells whether there is another page.
+    // Fetch one more name than the page shows, to find out whether there is a next page.
     while (this.cursor !== null && this.names.size <= end) {
       const known = this.names.size;
       await this.step();
@@ -133,14 +133,14 @@ export class KeyList {
     const answers = await this.api.runAll(commands, this.state.value.filter.db);
     if (search !== this.search) return;
     const rows = names.map((name, i) => rowOf(name, answers[i * 2], answers[i * 2 + 1]));
-    // Keys that have gone since SCAN saw them are left out.
+    // Omit keys that were deleted or have expired since SCAN returned them.
     const left = rows.filter(({ type }) => type !== 'none');
     const hasMore = this.names.size > start + PAGE_KEYS || (this.cursor !== null && names.length === PAGE_KEYS);
     this.change({ rows: left, page, hasMore });
   }
 }
 
-/** Returns the step of SCAN that passes about `count` keys from `cursor` on. */
+/** Returns the SCAN command that examines about `count` keys, starting at `cursor`. */
 export function scanCommand({ text, type }: KeyFilter, cursor: Bytes, count: number): Command {
   const command: (Bytes | number)[] = ['SCAN', cursor, 'COUNT', count];
   if (text !== '') command.push('MATCH', bytesOfText(isPattern(text) ? text : `*${text}*`));
@@ -148,7 +148,7 @@ export function scanCommand({ text, type }: KeyFilter, cursor: Bytes, count: num
   return command;
 }
 
-/** Returns a row, also if the replies are errors: a user can have the right to see names, but not these keys. */
+/** Returns a row even if the replies are errors, because a user may be allowed to list keys but not to access them. */
 function rowOf(name: Bytes, type: Reply | Error, ttlMs: Reply | Error): KeyRow {
   return {
     name,

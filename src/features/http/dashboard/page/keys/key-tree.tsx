@@ -14,7 +14,10 @@ const KEYS_PER_STEP = 1000;
 /** One round ends when it has found this many more names, or after this many steps. */
 const ROUND_NAMES = 10_000;
 const ROUND_STEPS = 200;
-/** The page keeps at most this much. A filter then narrows the tree. */
+/**
+ * Limits on the names that the page stores. Beyond them, scanning stops and the user must narrow the tree with a
+ * filter.
+ */
 const MAX_NAMES = 200_000;
 const MAX_NAME_BYTES = 32 * 1024 * 1024;
 const SHOWN = 100;

@@ -2,7 +2,7 @@
 import type { Bytes } from '../byte-string.ts';
 
 export interface PrefixLevel {
-  /** The longer prefixes with the names that have them, those with most names first. */
+  /** The prefixes one level deeper, each with its key names, sorted by descending number of names. */
   readonly folders: readonly (readonly [prefix: Bytes, names: readonly Bytes[]])[];
   /** The names without a further colon, in order. */
   readonly keys: readonly Bytes[];
@@ -21,7 +21,7 @@ export function levelOf(names: Iterable<Bytes>, prefix: Bytes): PrefixLevel {
   return { folders: sorted, keys: keys.sort() };
 }
 
-/** Returns the pattern of KEYS that matches the names with this prefix. */
+/** Returns the glob pattern that matches all names with this prefix. */
 export function patternOf(prefix: string): string {
   return `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
 }

@@ -1,4 +1,4 @@
-/** The key whose value is on the screen: what the views of values need, and how they change it. */
+/** The key that is being displayed: the props shared by the value views, and a helper for editing the value. */
 import type { Action } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';
 import type { Command, ServerApi } from '../server-api.ts';
@@ -10,14 +10,15 @@ export interface ShownKey {
   readonly name: Bytes;
   /** The memory of key and value, or 0 if unknown. */
   readonly bytes: number;
-  /** A number that grows with each change, so that the value is read again. */
+  /** Incremented after each change, so that the views reload the value. */
   readonly version: number;
-  /** Opens the dialog that asks before a change. */
+  /** Opens the confirmation dialog for a change. */
   readonly ask: (action: Action) => void;
 }
 
 /**
- * Refuses to replace a value that is not the one that the user has seen, such as that of a list element that has moved.
+ * Runs `write` only if the value still equals `seen`, the value shown to the user. Otherwise throws, for example if a
+ * list element has moved to another index.
  */
 export async function saveUnlessChanged(
   { api, db, name }: ShownKey,
@@ -25,7 +26,7 @@ export async function saveUnlessChanged(
   seen: Bytes,
   write: Command,
 ): Promise<void> {
-  // SET can compare by itself, so a string needs no right to run scripts.
+  // SET with IFEQ compares the value itself, so editing a string needs no permission to run scripts.
   const isSaved =
     write[0] === 'SET'
       ? (await api.run([...write, 'IFEQ', seen], db)) !== null

@@ -27,7 +27,7 @@ export function StringValue(shown: ShownKey) {
       const [length, value] = await api.runAll(
         [
           ['STRLEN', name],
-          // One extra byte shows whether the cut splits a character.
+          // Read one extra byte, to detect whether the truncation splits a UTF-8 sequence.
           ['GETRANGE', name, 0, SHOWN_BYTES],
         ],
         db,

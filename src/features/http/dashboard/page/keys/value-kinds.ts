@@ -27,8 +27,8 @@ export interface ValueKind {
   readonly read: (key: Bytes, from: Bytes, max: number) => Command;
   readonly parse: (reply: Reply, from: Bytes, max: number) => ValuePage;
   /**
-   * The column that can be changed. `read` gives the command that gets its value, to see whether somebody else has
-   * changed it.
+   * Describes the editable column. `read` returns the command that fetches the current value, which is used to detect
+   * concurrent changes.
    */
   readonly edit?: {
     readonly column: number;
@@ -42,12 +42,12 @@ export interface ValueKind {
 
 const rowsOf = (cells: Bytes[][]): ValueRow[] => cells.map((row) => ({ cells: row }));
 
-/** Returns a page of a type with an order. `from` is the number of the first element. */
+/** Returns a page of a type that is read by index or rank. `from` is the index of the first element. */
 function ranked(cells: Bytes[][], from: Bytes, max: number): ValuePage {
   return { rows: rowsOf(cells), next: cells.length < max ? null : String(Number(from) + max) };
 }
 
-/** Returns a page of a type that is scanned. There `from` is the cursor. */
+/** Returns a page of a type that is read with HSCAN or SSCAN. The returned cursor is the start of the next page. */
 function scanned(cursor: Reply, cells: Bytes[][]): ValuePage {
   return { rows: rowsOf(cells), next: cursor === '0' ? null : String(cursor) };
 }
@@ -162,7 +162,9 @@ const vectorSet: ValueKind = {
   remove: (key, { cells }) => ['VREM', key, cells[0]],
 };
 
-/** No command lists a dictionary, so a page is the end of the best completions of nothing. */
+/**
+ * No command lists a suggestion dictionary, so a page is read as the tail of the top suggestions for the empty prefix.
+ */
 const suggestions: ValueKind = {
   columns: ['Suggestion', 'Payload'],
   element: 'suggestion',
@@ -180,7 +182,7 @@ const suggestions: ValueKind = {
   remove: (key, { cells }) => ['FT.SUGDEL', key, cells[0]],
 };
 
-/** The kinds of values, by the names that TYPE replies. */
+/** The supported data types, keyed by the reply to TYPE. */
 export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
   list,
   hash,

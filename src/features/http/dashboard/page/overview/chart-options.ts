@@ -5,7 +5,7 @@ import type { Measure, Sample } from '../../load-sample.ts';
 export interface Line {
   readonly measure: Measure;
   readonly label: string;
-  /** The name of a custom property of the style sheet. */
+  /** The name of a CSS custom property, without the leading `--`. */
   readonly color: string;
 }
 
@@ -18,14 +18,14 @@ export interface ChartForm {
   readonly highest?: number;
 }
 
-/** The possible distances between the marks of an axis. */
+/** The allowed intervals between axis ticks. */
 const BYTE_STEPS = Array.from({ length: 40 }, (_, i) => 1024 * 2 ** i);
 const NUMBER_STEPS = Array.from({ length: 12 }, (_, i) => [1, 2, 5].map((step) => step * 10 ** i)).flat();
 const SHARE_STEPS = [0.25, 0.5, 1];
 /** The space on the right, and half the width of a time label, in pixels. */
 const RIGHT = 16;
 const HALF_TIME = 26;
-/** Charts with the same key have one cursor. */
+/** Charts with the same sync key share their cursor position. */
 const SYNC_KEY = 'time';
 
 /**
@@ -80,7 +80,7 @@ function axesOf(
     space: 60,
     size: 28,
     gap: 8,
-    // Half of the first or the last label would be cut off.
+    // Hide labels at either end of the axis that would be clipped.
     filter: (chart, times) => times.map((one) => (hasCapacity(chart, one) ? one : null)),
     values: (_, times: (number | null)[]) =>
       times.map((one) => (one === null ? '' : clockTime(one * 1000).replace(/:00$/, ''))),

@@ -1,7 +1,9 @@
-/** The verdict of src/diagnosis, as `skein tune --live` prints it. */
+/** Shows the result of src/diagnosis, which `skein tune --live` also prints. */
 import type { Diagnosis } from '../../../../../diagnosis/limit.ts';
 
-/** Shows the limit, its reason and the next step. `diagnosis` is null while there are too few snapshots. */
+/**
+ * Shows the bottleneck, its cause and the suggested next step. `diagnosis` is null while there are too few snapshots.
+ */
 export function LimitCard({ diagnosis }: { diagnosis: Diagnosis | null }) {
   return (
     <section class="card limit" aria-label="Diagnosis">

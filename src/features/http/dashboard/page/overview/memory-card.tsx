@@ -1,4 +1,6 @@
-/** Shows where the memory of the process is, how near it is to its container's limit, and what defragmentation does. */
+/**
+ * Shows a breakdown of the process's memory, its usage relative to the container limit, and defragmentation activity.
+ */
 import { Fact, Part } from '../card-parts.tsx';
 import type { InfoFields } from '../server-snapshot.ts';
 import { percent, shortBytes, shortDuration, shortNumber } from '../units.ts';
@@ -12,10 +14,13 @@ const RESIDENT_PARTS = [
   ['Runtime', 'mem_runtime'],
 ] as const;
 
-/** The data of a server that evicts stays just below its bound, so this share of the bound counts as full. */
+/**
+ * The fraction of the data limit that counts as full. It is below 1, because eviction keeps the data just under the
+ * limit.
+ */
 const FULL_SHARE = 0.99;
 
-/** Shows the card. It has a part for the container only if that has a limit. */
+/** Shows the memory card. The container section appears only if the container has a memory limit. */
 export function MemoryCard({ info }: { info: InfoFields }) {
   return (
     <section class="card" aria-labelledby="process-memory">

@@ -1,4 +1,4 @@
-/** Shows the state of the journal and of snapshots, so that the user can see whether the data would survive a crash. */
+/** Shows the state of the AOF and of RDB snapshots, so that the user can see whether the data would survive a crash. */
 import { Fact, Part } from '../card-parts.tsx';
 import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { shortBytes, shortDuration, shortNumber } from '../units.ts';

@@ -10,7 +10,7 @@ interface Snapshots {
   readonly now: ServerSnapshot;
 }
 
-/** Shows what the latches of all shards cost. */
+/** Shows the latch overhead, summed over all shards. The labels say "lock", the term that users know. */
 function LatchFacts({ before, now }: Snapshots) {
   const { commandsPerHold, spinning, waitingClients } = latchRates(before ?? now, now);
   return (

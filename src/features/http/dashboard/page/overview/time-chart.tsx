@@ -1,6 +1,6 @@
 /**
- * A card with a line chart over time. It shows the latest values, or those under the pointer. All charts show the same
- * moment.
+ * A card with a time-series chart. It shows the latest values, or the values under the pointer. The cursors of all
+ * charts are synchronized.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
@@ -15,7 +15,7 @@ interface TimeChartProps extends ChartForm {
   readonly note?: string;
 }
 
-/** Needs `samples` oldest first. The lines and axes of the plot are fixed at the first drawing. */
+/** `samples` must be sorted oldest first. The lines and axes are fixed at the first render. */
 export function TimeChart(props: TimeChartProps) {
   const { title, lines, samples, rangeMs, format, note } = props;
   const container = useRef<HTMLDivElement>(null);
@@ -24,7 +24,7 @@ export function TimeChart(props: TimeChartProps) {
   newest.current = { samples, rangeMs };
   const [pointed, setPointed] = useState<number | null>(null);
 
-  // The lines and units of a chart never change.
+  // Create the plot only once, because the lines and units of a chart never change.
   useEffect(() => {
     const element = container.current!;
     const rangeOf = (): [number, number] => {

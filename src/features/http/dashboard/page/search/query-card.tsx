@@ -10,7 +10,7 @@ import { commandOf, type IndexInfo, PAGE_ROWS, type Question, type ResultPage, r
 
 const SHOWN_BYTES = 200;
 
-/** Returns an Error if the form cannot be sent. */
+/** Builds the query from the form. Returns an Error if the input is invalid. */
 function questionOf(form: FormData): Question | Error {
   const steps = wordsOf(String(form.get('steps')));
   if (steps === null) return new Error('A quote in the steps is not closed.');
@@ -27,7 +27,7 @@ export function QueryCard({ login, index }: { login: Login; index: IndexInfo }) 
     if (isRunning) return;
     if (question instanceof Error) return setOutcome(question);
     setIsRunning(true);
-    // The charts count the query, because it is the user's.
+    // The user entered this query, so it counts as ordinary load in the charts.
     await new ServerApi(login, true)
       .run(commandOf(index, question))
       .then((reply) => ({ question, page: resultPageOf(index, question, reply) }))

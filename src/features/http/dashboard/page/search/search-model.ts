@@ -1,11 +1,11 @@
-/** Makes the commands of the view of search, and reads their replies. */
+/** Builds the commands of the search view, and parses their replies. */
 import type { Bytes } from '../byte-string.ts';
 import { type Command, pairsOf, type Reply } from '../server-api.ts';
 
 export const PAGE_ROWS = 20;
-/** A hit shows this many fields. Its key leads to the whole document. */
+/** The maximum number of fields shown per search result. The result's key links to the whole document. */
 const MAX_COLUMNS = 8;
-/** The options of a field that a value follows. All other words are flags. */
+/** Matches the field options in FT.INFO that are followed by a value. All other options are flags. */
 const WITH_VALUE = /^(WEIGHT|SEPARATOR|algorithm|data_type|dim|distance_metric)$/;
 
 export interface IndexField {
@@ -29,7 +29,7 @@ export interface IndexInfo {
 export interface Question {
   readonly query: Bytes;
   readonly dialect: string;
-  /** The steps of an aggregation. Without any, the question is a search. */
+  /** The arguments of the aggregation pipeline. If there are none, the query is run as FT.SEARCH. */
   readonly steps: readonly Bytes[];
   readonly offset: number;
 }
@@ -72,7 +72,9 @@ function shownFields({ fields }: IndexInfo): Bytes[] {
     .map(({ name }) => name);
 }
 
-/** Returns FT.AGGREGATE if the question has steps, else FT.SEARCH. Both ask for PAGE_ROWS rows from `offset` on. */
+/**
+ * Returns FT.AGGREGATE if the query has steps, otherwise FT.SEARCH. Both request PAGE_ROWS rows, starting at `offset`.
+ */
 export function commandOf(index: IndexInfo, { query, dialect, steps, offset }: Question): Command {
   const page = ['LIMIT', offset, PAGE_ROWS, 'DIALECT', dialect];
   if (steps.length > 0) return ['FT.AGGREGATE', index.name, query, 'WITHCOUNT', ...steps, ...page];

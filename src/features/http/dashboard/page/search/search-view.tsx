@@ -16,7 +16,8 @@ const EVERY_MS = 5000;
 /** Polls the list of indexes every five seconds. `chosen` is the name of the index to show, or null for none. */
 export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | null }) {
   const { value: names, error } = usePolled(EVERY_MS, async () => ((await api.run(['FT._LIST'])) as Bytes[]).sort());
-  // A user who may search need not have the right to run INFO, so its refusal only hides the figures.
+  // A user who may search may lack permission to run INFO. In that case the statistics are hidden, and no error is
+  // shown.
   const { value: info } = usePolled(EVERY_MS, async () => new InfoFields(String(await api.run(['INFO', 'search']))));
   return (
     <>
@@ -50,7 +51,10 @@ export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | nu
   );
 }
 
-/** FT.INFO is not polled: it waits while an index is built, and it would keep a TEMPORARY index alive. */
+/**
+ * Shows one index. FT.INFO is not polled, because it blocks while the index is being built, and it would keep a
+ * TEMPORARY index alive.
+ */
 function Index({ api, name }: { api: ServerApi; name: Bytes }) {
   const [index, setIndex] = useState<IndexInfo | null>(null);
   const [error, setError] = useState<Error | null>(null);

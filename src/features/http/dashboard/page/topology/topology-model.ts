@@ -1,6 +1,6 @@
 /**
- * The servers around this one, as trees of who copies from whom. It reads INFO, and for a cluster CLUSTER NODES and
- * CLUSTER SHARDS.
+ * Models this server and its peers as replication trees. The data comes from INFO and, in cluster mode, from CLUSTER
+ * NODES and CLUSTER SHARDS.
  */
 import { pairsOf, type Reply } from '../server-api.ts';
 import { type InfoFields, textsOf } from '../server-snapshot.ts';
@@ -13,11 +13,11 @@ export interface TopologyNode {
   readonly address: string;
   readonly role: string;
   readonly isSelf?: boolean;
-  /** What is wrong with it or with its link. It is absent if nothing is known to be wrong. */
+  /** A problem with the node or its link. Absent if no problem is known. */
   readonly problem?: string;
-  /** Short facts, such as its lag. */
+  /** Short details to display, such as the node's replication lag. */
   readonly facts: readonly string[];
-  /** The servers that copy from it. */
+  /** The replicas or followers of this node. */
   readonly copies: readonly TopologyNode[];
 }
 
@@ -47,7 +47,7 @@ function entryLag(entries: number): string {
   return entries > 0 ? `${counted(entries, 'log entry', 'log entries')} behind` : 'up to date';
 }
 
-/** Returns the fields whose name is `prefix` and a number. */
+/** Returns the INFO fields whose name is `prefix` followed by a number, such as `slave0`, with their values parsed. */
 function numbered(info: InfoFields, prefix: string): [number: string, fields: Record<string, string>][] {
   return info.texts(prefix).flatMap(([name, value]) => (/^\d+$/.test(name) ? [[name, textsOf(value)]] : []));
 }
@@ -65,7 +65,7 @@ function replicasOf(info: InfoFields): TopologyNode[] {
   });
 }
 
-/** Returns this server with its master and its replicas. `host` is the name by which the page has reached it. */
+/** Returns this server with its master and its replicas. `host` is the host name in the page's URL. */
 export function replicationTopology(info: InfoFields, host: string): Topology {
   const offset = info.number('master_repl_offset');
   const copies = replicasOf(info);

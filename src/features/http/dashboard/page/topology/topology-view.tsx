@@ -1,4 +1,4 @@
-/** Draws the servers around this one: who leads, who copies from whom and how far behind, and who has which slots. */
+/** Draws the topology: masters or leaders, their replicas or followers with their lag, and the slot assignment. */
 import type { Session } from '../login-session.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
@@ -19,7 +19,10 @@ const COLOURS = ['blue', 'violet', 'green', 'orange', 'middle'];
 const SHOWN_RANGES = 3;
 const CLUSTER_MS = 2000;
 
-/** Draws from the session's latest INFO, and nothing before the first. Only for a cluster does it poll by itself. */
+/**
+ * Renders the session's latest INFO, or nothing before the first snapshot. In cluster mode it also polls CLUSTER NODES
+ * and CLUSTER SHARDS.
+ */
 export function TopologyView({ session }: { session: Session }) {
   const { now } = session.live.state.value;
   if (now === null) return null;
@@ -85,7 +88,10 @@ function slotsText(ranges: readonly SlotRange[]): string {
   return `${wholeNumber(slotCount(ranges))} slots: ${shown.join(', ')}${ranges.length > SHOWN_RANGES ? ' …' : ''}`;
 }
 
-/** Each group is one path, because a cluster can have thousands of ranges. */
+/**
+ * Draws the slot assignment as a bar. Each group is a single SVG path, because a cluster can have thousands of slot
+ * ranges.
+ */
 function SlotBar({ groups }: { groups: readonly TopologyGroup[] }) {
   const unserved = SLOTS - slotCount(groups.flatMap(({ slots }) => slots));
   return (
