@@ -1,6 +1,6 @@
 /**
- * `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and
- * skips bad records.
+ * `skein check <file …>`: verifies the files of a data set. Optionally it replays their records, truncates a torn tail,
+ * and skips bad records.
  */
 
 import { readSync, statSync } from 'node:fs';
@@ -23,9 +23,12 @@ import { countedItems, OTHER_STATE } from './other-state.ts';
 import { ToolPool } from './tool-pool.ts';
 import { isReplayError, type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
-/** Fewer bytes are verified in the time that threads need to start. */
+/** Below this size, verifying on one thread takes less time than starting more threads. */
 const MIN_BYTES_FOR_THREADS = 32 * 2 ** 20;
-/** In a journal of Skein only checksums are verified. That is so fast that threads still lost with 400 MB. */
+/**
+ * The relative cost of one byte of Skein's AOF, where only checksums are verified. That is so fast that using threads
+ * was still slower at 400 MB.
+ */
 const JOURNAL_BYTE_COST = 1 / 32;
 
 const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
@@ -73,7 +76,8 @@ export async function runCheck(args: readonly string[]): Promise<number> {
   }
   const { paths, fix, replay } = options;
   const pool = new ToolPool('runFileTask', runFileTask);
-  // A fix can change what a later argument names, and a replay needs the memory. Otherwise all arguments begin now.
+  // Start verifying all arguments concurrently, except with --fix, which can change the files of a later argument, and
+  // with --replay, which needs the memory.
   const begun = fix || replay ? [] : paths.map((path) => verify(path, pool, paths.length > 1));
   let allValid = true;
   for (const [i, path] of paths.entries()) {
@@ -92,8 +96,8 @@ export async function runCheck(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Checks what an argument names, and prints the results. `begun` is the result of `verify` if that was called already.
- * Returns true if all of it is valid now. Throws system errors.
+ * Checks one command-line path and prints the results. `begun` is the result of `verify` if verification has already
+ * started. Returns true if all its files are valid now (after any fixes). Throws system errors.
  */
 async function checkPath(
   path: string,
@@ -126,7 +130,8 @@ async function checkPath(
 }
 
 /**
- * Verifies the files that an argument names, side by side. `hasCompany` means that other arguments use the pool, too.
+ * Verifies the files of one command-line path, in parallel if they are large enough. `isPoolShared` means that other
+ * paths are being verified in the same pool.
  */
 function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[]> {
   const parts: (Finding | FileTask)[] = [];
@@ -151,8 +156,8 @@ function isTask(part: Finding | FileTask): part is FileTask {
 }
 
 /**
- * Checks a commit log, and applies it with --fix. Returns false if it does not fit, or if the other files are
- * incomplete without it.
+ * Checks the commit log of a data set, and applies it with --fix. Returns false if the log is damaged or does not match
+ * the data set, or if it contains bytes that the other files still lack.
  */
 function settleCommitLog(directory: string, { fix }: Options): boolean {
   const path = join(directory, COMMIT_LOG);
@@ -177,15 +182,15 @@ function complain(line: string): false {
   return false;
 }
 
-/** Returns the directory of the data set or Raft member for which `file` stands, or null. */
+/** Returns the directory to replay if `file` is a top manifest or a Raft member's directory, otherwise null. */
 function replayableDirectory(file: string): string | null {
   if (isNodeDirectory(file)) return file;
   return basename(file) === TOP_MANIFEST ? dirname(file) : null;
 }
 
 /**
- * Returns the directory of the data set or Raft member that `file` is, or belongs to. A file of a shard or region lies
- * two levels below it.
+ * Returns the data set or Raft member directory that is or contains `file`, as an array of zero or one paths. The files
+ * of a shard or region are two levels below that directory.
  */
 function enclosingData(file: string): string[] {
   const hasData = (path: string): boolean => isNodeDirectory(path) || systemFiles.exists(join(path, TOP_MANIFEST));
@@ -193,8 +198,8 @@ function enclosingData(file: string): string[] {
 }
 
 /**
- * Runs the records in `directory`, prints those that fail and, if requested, skips them for good. Returns true if none
- * fails now.
+ * Replays the records in `directory`, prints the failing records and, with --fix, removes them permanently. Returns
+ * true if no failing record remains.
  */
 function checkRecords(directory: string, options: Options): boolean {
   process.stdout.write(`${directory}\n`);
@@ -242,7 +247,7 @@ function filesOf(path: string): string[] {
   return [...pathsIn(path, '.rdb'), ...(realDirectory(journals) === null ? [] : manifestsIn(journals))];
 }
 
-/** Leaves out a manifest that is only there to stop Redis. */
+/** Returns the manifests in `directory`, except a guard manifest whose only purpose is to keep Redis from starting. */
 function manifestsIn(directory: string): string[] {
   return pathsIn(directory, '.manifest').filter((path) => linesOfRedis(systemFiles, path) !== null);
 }
@@ -252,7 +257,7 @@ function pathsIn(directory: string, ending: string): string[] {
   return names.map((name) => join(directory, name));
 }
 
-/** Returns null for a command line that does not fit the usage. */
+/** Parses the command line. Returns null if it is invalid. */
 function parse(args: readonly string[]): Options | null {
   try {
     const { values, positionals: paths } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true });
@@ -264,7 +269,7 @@ function parse(args: readonly string[]): Options | null {
   }
 }
 
-/** Prints the result and, if requested, cuts the file. Returns true if the file is now valid. */
+/** Prints the result for one file and, with --fix, truncates the file. Returns true if the file is now valid. */
 function report({ path, lines, errorText, advice, cutTo }: CheckedFile, { fix, yes }: Options): boolean {
   process.stdout.write(`${path}\n${lines.map((line) => `  ${line}\n`).join('')}`);
   process.stdout.write(errorText === '' ? '  valid\n' : `  NOT VALID: ${errorText}\n`);

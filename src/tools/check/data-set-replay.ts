@@ -27,8 +27,9 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const DEFAULT_DATABASES = 16;
 
 /**
- * Runs the records of the data set in `directory` as a start does. `databases` is the server's setting, or null if the
- * operator has not given it. Throws ReplayRefusedError, and the errors of a start.
+ * Replays the records of the data set in `directory`, as the server does at startup. `databases` is the server's
+ * setting, or null if the operator has not specified it. Throws ReplayRefusedError, and any error that loading can
+ * throw at startup.
  */
 export function replayDataSet(directory: string, databases: number | null): Replayed {
   const location = locationOfDirectory(directory);
@@ -49,15 +50,18 @@ export function replayDataSet(directory: string, databases: number | null): Repl
 }
 
 /**
- * Returns the bytes that the data set in `directory` has only in its commit log. With `applies`, does what a start does
- * with the log.
+ * Returns the number of bytes that exist only in the commit log of the data set in `directory`. With `applies`, also
+ * restores them to the AOF files and removes the log, as the server does at startup.
  */
 export function checkCommitLog(directory: string, applies: boolean): number {
   const [location, dataSet] = [locationOfDirectory(directory), readTopManifest(directory)];
   return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
 }
 
-/** Throws ReplayRefusedError if Redis has written files beside the data set. They may be newer than it. */
+/**
+ * Throws ReplayRefusedError if the directory contains files written by Redis that were not imported. They may be newer
+ * than the data set.
+ */
 export function refuseForeignFiles(directory: string): void {
   if (!knowsRedisFiles(locationOfDirectory(directory)))
     throw new ReplayRefusedError(`${directory} has files of Redis that were not taken over. Move them away first`);
@@ -68,7 +72,10 @@ function readTopManifest(directory: string): DataSet {
   return parseTopManifest(path, readWhole(systemFiles, path));
 }
 
-/** Returns the location of the data set in `directory`. The names of its files tell the setting appendfilename. */
+/**
+ * Returns the location of the data set in `directory`. The `appendfilename` setting is inferred from the name of shard
+ * 0's manifest.
+ */
 function locationOfDirectory(directory: string): DataSetLocation {
   const ending = manifestFileName('');
   const names = systemFiles.list(`${directory}/${shardDirectoryName(0)}`);
@@ -96,11 +103,11 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
 }
 
 /**
- * Writes `data` as a new data set. A crash leaves the old data set or the new one. The new one has another id, so
- * replicas get a full sync.
+ * Writes `data` as a new data set, atomically: a crash leaves either the old or the new data set. The new data set has
+ * a different ID, so replicas perform a full sync. Returns a message for the operator.
  */
 function replaceFiles(location: DataSetLocation, dataSet: DataSet, data: OfflineData): string {
-  // A new data set would count such files as taken over, and no start would ask about them again.
+  // A new data set would mark any Redis files as imported, and the server would never report them at startup again.
   refuseForeignFiles(location.directory);
   const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   try {

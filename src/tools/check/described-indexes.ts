@@ -1,7 +1,7 @@
 /**
- * Makes the FT.CREATE of an index of Redis from its FT.INFO, because Redis does not keep the command. What is not known
- * here becomes an option of the same name. So Skein's own parser decides whether an index can move, and nothing that
- * FT.INFO shows is dropped. All texts are byte strings.
+ * Reconstructs the FT.CREATE command of a Redis index from FT.INFO, because Redis does not store the command.
+ * Unrecognized attributes are passed through as options of the same name. Skein's own parser therefore decides whether
+ * an index can be migrated, and nothing that FT.INFO reports is silently dropped. All strings are byte strings.
  */
 import { quoteWord } from '../../config/settings-words.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
@@ -9,14 +9,14 @@ import { IndexDefinition } from '../../features/search/definitions/schema.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { AskedServer, DescribedItems, Items } from './other-state.ts';
 
-/** The options of an index whose word in FT.CREATE is not their name in FT.INFO. */
+/** Maps FT.INFO names to FT.CREATE keywords, for the index options where the two differ. */
 const INDEX_OPTIONS: Readonly<Record<string, string>> = {
   key_type: 'ON',
   default_language: 'LANGUAGE',
   default_score: 'SCORE',
 };
 const VECTOR_OPTIONS: Readonly<Record<string, string>> = { data_type: 'TYPE' };
-/** Options of a vector field that have no value, and stand behind its counted attributes. */
+/** Vector field options that take no value, and follow the counted attribute list in FT.CREATE. */
 const VECTOR_FLAGS = ['INDEXMISSING'];
 const HIDDEN_ALIASES = "any aliases, which it cannot list (name them with --aliases, or give --aliases '')";
 
@@ -29,7 +29,7 @@ function pairsOf(reply: Reply | undefined): Map<string, Reply> {
 
 const counted = (words: readonly string[]): string[] => [String(words.length), ...words];
 
-/** Returns the words of the FT.CREATE for a reply to FT.INFO in RESP2. They are not checked. */
+/** Builds the FT.CREATE arguments from a RESP2 reply to FT.INFO. The result is not validated. */
 function creationOf(name: string, reply: Reply): string[] {
   const info = pairsOf(reply);
   const words = ['FT.CREATE', name];
@@ -43,7 +43,10 @@ function creationOf(name: string, reply: Reply): string[] {
   return [...words, 'SCHEMA', ...(info.get('attributes')?.items ?? []).flatMap((field) => fieldWords(textsOf(field)))];
 }
 
-/** A field begins with the pairs `identifier`, `attribute` and `type`. Its flags have no value. */
+/**
+ * Builds the SCHEMA arguments for one field. In FT.INFO, a field starts with the name-value pairs `identifier`,
+ * `attribute` and `type`, followed by its options; flags have no value.
+ */
 function fieldWords([, path = '', , name = '', , type = '', ...rest]: string[]): string[] {
   const head = [path, 'AS', name, type];
   if (type === 'TAG' && rest[0] === 'SEPARATOR' && rest[1] === '') return [...head, ...rest.slice(2)];
@@ -59,7 +62,8 @@ function refusalOf(words: readonly string[], info: Reply, synonyms: Reply): stri
   if (synonyms.items.length > 0) return 'it has synonyms';
   try {
     const { fields } = new IndexDefinition(words);
-    // The parser takes an unknown option of a field for the beginning of the next one.
+    // The parser reads an unknown field option as the start of another field, so detect that by comparing the field
+    // counts.
     return fields.length === pairsOf(info).get('attributes')?.items.length ? null : 'a field has unknown options';
   } catch (error) {
     if (error instanceof CommandError) return error.message.replace(/^ERR /, '');
@@ -67,7 +71,7 @@ function refusalOf(words: readonly string[], info: Reply, synonyms: Reply): stri
   }
 }
 
-/** See StateKind.describe. Each index gets its commands in the form of FT._LIST WITHCODE. */
+/** Implements StateKind.describe. The commands of each index have the same form as in FT._LIST WITHCODE. */
 export async function describeIndexes(
   server: AskedServer,
   names: readonly string[],
@@ -78,7 +82,7 @@ export async function describeIndexes(
   const infos = await ask('FT.INFO', names);
   const synonyms = await ask('FT.SYNDUMP', names);
   const lists = await ask('FT.ALIASLIST', names);
-  // A replica gets the aliases that are added while it follows.
+  // Also consider the aliases at the target: while it is a replica, it receives aliases that are added at the source.
   const replicated = [...atTarget.values()].flatMap((commands) => commands.slice(1).map(([, alias]) => alias));
   const candidates = [...new Set([...(aliases ?? []), ...replicated, ...lists.flatMap(textsOf)])].sort();
   const owners = (await ask('FT.INFO', candidates)).map((info) => pairsOf(info).get('index_name')?.text);

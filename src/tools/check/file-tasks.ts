@@ -1,4 +1,4 @@
-/** The tasks of `skein check`: each verifies one file, or the files of one shard, which continue each other. */
+/** The tasks of `skein check`. Each task verifies one file, or the consecutive files of one shard. */
 import { addressLimits } from '../../env/address-space.ts';
 import { systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -12,16 +12,16 @@ import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/encodings/rdb-reader.ts';
 
-/** The thread number in the temporary memory that values are read into. */
+/** The thread number used to access the scratch memory into which values are loaded. */
 const THREAD = 1;
 const BLOCKS_PER_STEP = 4096;
 
-/** What was found, or the message of the system error that has kept a file from being read. */
+/** The result for a file, or the message of the system error that prevented reading it. */
 export type Finding = CheckedFile | string;
 
 let validateValue: ValueValidator | undefined;
 
-/** Reads the files of a task as a start does. */
+/** Verifies the files of a task by reading them as the server does at startup. */
 export function runFileTask(task: FileTask): Finding {
   try {
     return checkFiles(systemFiles, task, {
@@ -34,7 +34,10 @@ export function runFileTask(task: FileTask): Finding {
   }
 }
 
-/** Reads a value like a start does, into temporary memory, and frees it. */
+/**
+ * Returns a validator that loads an RDB value into scratch memory, as the server does at startup, and then frees it.
+ * The validator throws if the value is damaged.
+ */
 export function valueValidator(): ValueValidator {
   const capacity = poolCapacity(addressLimits(), 1);
   const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, ...capacity, hashKey: [1, 2] });

@@ -1,10 +1,12 @@
 /**
- * Runs `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots,
- * in an order that allows a second run after a crash:
+ * Runs `skein check --replay` on the files of a Raft member. The fix is a rescue (group-rescue.ts) with new snapshots.
+ * Its steps are ordered so that it can be run again after a crash:
  *
- *   1 copy the files   2 take a new group id, so that no old member sees other data   3 replace the logs that have bad records by snapshots
+ * 1. Back up the files.
+ * 2. Assign a new group ID, so that the old members never see the diverged data.
+ * 3. Replace each log that contains bad records with a snapshot.
  *
- * The next start completes the rescue, because only it knows the address of the member.
+ * The server completes the rescue at its next startup, because only the server knows the member's address.
  */
 import { constants, copyFileSync, linkSync, mkdirSync, readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -36,8 +38,8 @@ const PLAN =
   'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
 
 /**
- * Runs all log entries in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and
- * the errors of a start.
+ * Replays all log entries in the member's directory, including entries that may be uncommitted. Throws
+ * ReplayRefusedError, and any error that loading can throw at startup.
  */
 export function replayMember(directory: string): Replayed {
   const member = new MemberFiles(directory);
@@ -55,7 +57,7 @@ export function replayMember(directory: string): Replayed {
 class MemberFiles {
   readonly identity: NodeIdentity;
   readonly regions: readonly number[];
-  /** The regions whose split this member has missed, as far as `replayRegion` has seen. */
+  /** The regions replayed so far whose keys this member lacks, because it missed the split that created them. */
   readonly emptyRegions = new Set<number>();
   private readonly directory: string;
 
@@ -93,12 +95,12 @@ class MemberFiles {
   }
 
   /**
-   * Makes this member a new group. The files of the regions in `failing` are replaced by `data`. Returns sentences for
-   * the operator.
+   * Turns this member into a new single-member group. The logs of the regions in `failing` are replaced with snapshots
+   * of `data`. Returns a message for the operator.
    */
   foundGroup(failing: readonly number[], data: OfflineData): string {
     const { directory, identity } = this;
-    // The copy comes first, because opening a store cuts the end of its log.
+    // Back up first, because opening a store can truncate the tail of its log.
     const copy = `${directory}-old-${randomHex(4)}`;
     copyDirectory(directory, copy);
     systemFiles.syncDirectory(dirname(directory));
@@ -110,7 +112,8 @@ class MemberFiles {
       throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Fix another one`);
     }
     const group = { ...identity.group, ...newGroupKeys() };
-    // The command line may still have raft-rescue with the id of an earlier group.
+    // Keep the origin of an earlier rescue, because the server may still be started with raft-rescue set to that
+    // group's ID.
     const rescue = { from: identity.rescue?.from ?? identity.group.id, isDone: false };
     writeIdentity(systemFiles, directory, { ...identity, group, rescue });
     for (const region of failing) this.withStore(region, (store) => this.replaceLog(store, region, data));
@@ -126,7 +129,7 @@ class MemberFiles {
     const path = store.newSnapshotPath();
     data.saveRdb(path, shards);
     store.adoptSnapshot(path, { index, term, members, shards });
-    // Otherwise new members would get the old log entries in place of the snapshot.
+    // Discard the log. Otherwise new members would receive the old log entries instead of the snapshot.
     store.resetLog(index);
   }
 
@@ -146,7 +149,9 @@ class MemberFiles {
   }
 }
 
-/** Copies a directory to stable storage. Only its owner can read the copy, because it has the secret of the group. */
+/**
+ * Copies a directory recursively and syncs the copy. The copy has mode 0700, because it contains the group's secret.
+ */
 function copyDirectory(from: string, to: string): void {
   mkdirSync(to, { mode: 0o700 });
   for (const entry of readdirSync(from, { withFileTypes: true })) {

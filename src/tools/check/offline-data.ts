@@ -1,6 +1,6 @@
 /**
- * The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records
- * on them.
+ * A server's shards, loaded in a single thread without clients or journals. `skein check --replay` applies records to
+ * them.
  */
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -33,10 +33,10 @@ import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { StoredState } from './other-state.ts';
 
-/** No other thread waits for a latch, so a snapshot need not pause. */
+/** Pacing that never pauses the snapshot writer, because no other thread waits for a latch. */
 const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
 
-/** Begins empty, with a random hash key. Its script runtime throws if a record tries to run a script. */
+/** Starts empty, with a random hash key. Its script runtime throws if a record tries to run a script. */
 export class OfflineData implements StoredState {
   readonly access: ShardAccess;
   /** The executor journals nothing, and its clock is at 0. */
@@ -99,8 +99,8 @@ export class OfflineData implements StoredState {
   }
 
   /**
-   * Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, FileTooLargeError and system
-   * errors.
+   * Loads the keys of the given shard range from an RDB file, including expired keys. Throws DamageError,
+   * FileTooLargeError and system errors.
    */
   loadRdb(path: string, { first, end }: ShardRange): void {
     const { spaces, shardOfSlot, latches } = this.access;
@@ -120,8 +120,9 @@ export class OfflineData implements StoredState {
   }
 
   /**
-   * Writes `shards` into a synced RDB file, and with shard 0 the function libraries. Returns the number of keys, and of
-   * those that lack data because of the dialect. Throws system errors, and then leaves no file.
+   * Writes the given shard range to an RDB file and syncs it. If the range includes shard 0, the function libraries are
+   * written as well. Returns the number of keys, and the number of keys that lost data because `dialect` cannot
+   * represent it. On a system error, throws and leaves no file.
    */
   saveRdb(path: string, { first, end }: ShardRange, dialect = OWN_DIALECT): { keys: number; lossyKeys: number } {
     const { spaces, latches, snapshots } = this.access;

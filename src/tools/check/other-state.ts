@@ -1,10 +1,10 @@
 /**
- * The one list of what a server keeps beside its keys. `skein migrate`, `skein export` and `skein check --replay` go by
- * it: each item moves and is compared, or it is an obstacle. test/unit/tools/check/other-state.test.ts fails for a
- * command that may change state and has no place here.
+ * The single list of the state that a server stores besides its keys. `skein migrate`, `skein export` and `skein check
+ * --replay` all use this list: each item is either copied and compared, or reported as an obstacle.
+ * test/unit/tools/check/other-state.test.ts fails if a command that may change state is not accounted for here.
  *
- * Settings and cached scripts are not listed: the former belong to one server, and clients send the latter again.
- * `skein migrate` has notes on both. All texts are byte strings.
+ * Settings and cached scripts are not listed: settings are specific to one server, and clients reload scripts. `skein
+ * migrate` prints notes about both. All strings are byte strings.
  */
 import { quoteWord } from '../../config/settings-words.ts';
 import type { ScriptStore } from '../../engine/scripting/script-store.ts';
@@ -17,7 +17,7 @@ import { describeIndexes } from './described-indexes.ts';
 
 type Words = readonly string[];
 
-/** What the list needs of a connection to a running server. */
+/** The subset of a server connection that a StateKind needs. */
 export interface AskedServer {
   /** Returns null for an error reply. */
   tryAsk(...words: Words): Promise<Reply | null>;
@@ -26,7 +26,7 @@ export interface AskedServer {
   readonly isSkein: boolean;
 }
 
-/** What the files of a stopped server have beside the keys. */
+/** The state besides the keys that was loaded from the files of a stopped server. */
 export interface StoredState {
   readonly store: ScriptStore;
   /** Only the files of a Raft member have users. */
@@ -35,15 +35,15 @@ export interface StoredState {
 
 /** The items of one kind at a running server. */
 export interface Items {
-  /** The commands that create each item, by its name. Two items are equal if these are. */
+  /** The commands that create each item, keyed by the item's name. Two items are equal if their commands are equal. */
   readonly commands: ReadonlyMap<string, readonly Words[]>;
-  /** False if the server tells only the names. */
+  /** False if the server reports only the names of the items, not their definitions. */
   readonly isExact: boolean;
-  /** The items that it only keeps, and that no command creates. They are not among `commands`. */
+  /** Describes the items that the server stores but that no command can recreate. They are not in `commands`. */
   readonly problems?: readonly string[];
 }
 
-/** The items of another server, as far as Skein can create them. */
+/** The items of a Redis or Valkey server, to the extent that Skein can recreate them. */
 export interface DescribedItems {
   readonly commands: ReadonlyMap<string, readonly Words[]>;
   /** What is missing from `commands`, and why. */
@@ -51,16 +51,17 @@ export interface DescribedItems {
 }
 
 export interface StateKind {
-  /** Its word in --accept-missing. */
+  /** The name of this kind in --accept-missing. */
   readonly name: string;
   readonly title: readonly [one: string, several: string];
-  /** The full names of the commands that change it. */
+  /** The full names of the commands that modify items of this kind. */
   readonly changedBy: readonly string[];
-  /** Returns null if the server does not show its items. */
+  /** Reads the items from a running server. Returns null if the server does not allow listing them. */
   read(server: AskedServer): Promise<Items | null>;
   /**
-   * Makes the commands for Skein from what another server tells of the items whose `names` it has shown. `atTarget` is
-   * what the Skein has so far. `aliases` are further names that the operator has given, or null.
+   * Reconstructs Skein commands for the items `names` from the descriptions that a Redis or Valkey server gives of
+   * them. `atTarget` contains the items that the Skein target has so far. `aliases` are additional names specified by
+   * the operator, or null.
    */
   describe?(
     server: AskedServer,
@@ -69,15 +70,15 @@ export interface StateKind {
     aliases: readonly string[] | null,
   ): Promise<DescribedItems>;
   /**
-   * Returns the command that deletes an item. A kind without it is no part of the data: it is compared, but never
-   * copied or deleted.
+   * Returns the command that deletes an item. If this is absent, the kind is not considered data: its items are
+   * compared, but never copied or deleted.
    */
   readonly removal?: (name: string) => Words;
   /** Returns the names of the items in the files of a stopped server. */
   stored(state: StoredState): string[];
-  /** True if Redis and Valkey load it from an RDB file. */
+  /** True if Redis and Valkey load this kind from an RDB file. */
   readonly isExported: boolean;
-  /** A sentence that tells the operator what to do about items that do not move. */
+  /** A sentence that tells the operator what to do about items that cannot be migrated. */
   readonly advice: string;
 }
 
@@ -142,12 +143,12 @@ const INDEXES: StateKind = {
     'Indexes move only to a Skein that allows FT._LIST WITHCODE and has their options. Create the others, and their aliases, afterwards.',
 };
 
-/** Only some servers write these rules. */
+/** Rules that only some servers include in ACL LIST. They are ignored in comparisons. */
 const IMPLIED_RULES = ['sanitize-payload', 'alldbs', 'resetchannels'];
 
 /**
- * Returns a user's rules in a form that all servers share. Only the order of the rules for commands has a meaning,
- * within each selector.
+ * Normalizes a user's ACL rules for comparison between servers, as one string per selector. Within a selector, only the
+ * order of command rules is significant, so the other rules are sorted.
  */
 function rulesOf(words: Words): string[] {
   const selectors: string[][] = [[]];
@@ -163,13 +164,13 @@ function rulesOf(words: Words): string[] {
 }
 
 const OPEN_RULES = rulesOf(['on', 'nopass', '~*', '&*', '+@all']).join('\n');
-/** Every server begins with this user, so nothing is lost with it. */
+/** Returns true for the unmodified default user. Every server starts with that user, so it need not be migrated. */
 const isOpenDefault = (name: string, rules: Words): boolean =>
   name === 'default' && rulesOf(rules).join('\n') === OPEN_RULES;
 
 /**
- * Users are not copied, because that could lock the operator out of the target, and a restart there would bring back
- * its own.
+ * Users are compared but not copied: copying could lock the operator out of the target, and a restart of the target
+ * would restore its own users.
  */
 const USERS: StateKind = {
   name: 'users',
@@ -178,7 +179,7 @@ const USERS: StateKind = {
   async read(server) {
     const reply = await server.tryAsk('ACL', 'LIST');
     if (reply === null) return null;
-    // The rules have hashes of passwords, and must not be shown.
+    // The rules contain password hashes, and must never be printed.
     const users = textsOf(reply).flatMap((line): [string, Words[]][] => {
       const [, name, ...rules] = line.split(' ');
       return isOpenDefault(name, rules) ? [] : [[name, [['ACL', 'SETUSER', name, ...rulesOf(rules)]]]];

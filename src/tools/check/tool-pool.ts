@@ -1,30 +1,34 @@
-/** Spreads the computations of `skein check` and `skein migrate` over the cores. */
+/** A thread pool for the CPU-bound work of `skein check` and `skein migrate`. */
 import { availableParallelism } from 'node:os';
 import { addressLimits } from '../../env/address-space.ts';
 import { newPool, type ThreadPool } from '../../env/new-thread.ts';
 
-/** A disk or a connection feeds no more threads than this. */
+/** One disk or connection cannot keep more threads than this busy. */
 const MAX_THREADS = 8;
-/** A thread takes about 40 MB, and the values that it reads. A small container has no room for that. */
+/**
+ * The memory limit required per thread. A thread uses about 40 MB plus the values that it reads, which a small
+ * container cannot afford.
+ */
 const MEMORY_BYTES_PER_THREAD = 256 * 2 ** 20;
 const IDLE_MS = 10_000;
 
-/** Runs a function that workers/data-tools.ts exports. Threads start when tasks wait, and end when they are idle. */
+/** Runs a function exported by workers/data-tools.ts. Threads are started on demand, and exit when idle. */
 export class ToolPool<Task, Result> {
   private readonly name: string;
   private readonly work: (task: Task) => Result;
   private readonly maxThreads = threadLimit();
   private pool: ThreadPool<Task, Result> | null = null;
 
-  /** `work` is the function, and `name` that of its export. */
+  /** `work` is the function to run, and `name` is its export name in workers/data-tools.ts. */
   constructor(name: string, work: (task: Task) => Result) {
     this.name = name;
     this.work = work;
   }
 
   /**
-   * Runs a task: on another thread if `isWorthThreads` and the machine has room for several, or else at once on this
-   * one. Rejects if it throws or if its thread fails. Errors lose their class on the way, so expected ones are results.
+   * Runs a task on a pool thread if `isWorthThreads` is true and the machine can afford at least two threads; otherwise
+   * runs it immediately on this thread. Rejects if the task throws or its thread fails. Errors lose their class when
+   * they cross threads, so tasks must return expected errors as results.
    */
   async run(task: Task, isWorthThreads: boolean): Promise<Result> {
     const { name, maxThreads } = this;
@@ -33,7 +37,7 @@ export class ToolPool<Task, Result> {
     return this.pool.run(task);
   }
 
-  /** Ends the threads now, which frees their memory. A later task starts new ones. */
+  /** Terminates the threads to free their memory. A later task starts new threads. */
   async endThreads(): Promise<void> {
     const { pool } = this;
     this.pool = null;

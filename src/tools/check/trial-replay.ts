@@ -1,4 +1,4 @@
-/** A replay that goes on after records that fail, and notes them. It changes no file. */
+/** A dry-run replay that skips and reports failing records instead of stopping. It modifies no file. */
 import { RECORD_EXCEEDS_HEAP } from '../../engine/api/budget.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { DamageError } from '../../storage/files/damage.ts';
@@ -16,7 +16,7 @@ export interface SkippedRecord {
 
 export interface Replayed {
   readonly data: OfflineData;
-  /** Says which keys the files lack, if they are sound but have only a part of the data. */
+  /** Describes the missing keys if the files are valid but contain only part of the data. */
   readonly gap?: string;
   /** The skipped records, in the order of the replay. */
   readonly skipped: readonly SkippedRecord[];
@@ -29,19 +29,19 @@ export interface Replayed {
   fix(): string;
 }
 
-/** The replay, or its fix, cannot be done. The message says why. */
+/** The replay or its fix cannot be performed. The message explains why. */
 export class ReplayRefusedError extends Error {}
 
-/** Returns true for the errors of a replay that the files cause, and not a bug. */
+/** Returns true for replay errors that are caused by the files, as opposed to bugs. */
 export function isReplayError(error: unknown): error is Error {
   const kinds = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, FileTooLargeError];
   return kinds.some((kind) => error instanceof kind);
 }
 
-/** Notes what one attempt skips. */
+/** One replay attempt. It collects the records that the attempt skips. */
 export class Trial {
   readonly skipped: SkippedRecord[] = [];
-  /** The errors of records that have spoilt the data of earlier attempts, by file and offset. */
+  /** The error messages of the records that were half applied in earlier attempts, keyed by `path:offset`. */
   private readonly spoilers: Map<string, string>;
 
   constructor(spoilers: Map<string, string>) {
@@ -49,8 +49,8 @@ export class Trial {
   }
 
   /**
-   * Notes a skipped record. Throws ReplayRefusedError if the record is sound, and only this machine is too small for
-   * it.
+   * Adds a record to `skipped`. Throws ReplayRefusedError instead if the record is valid, and failed only because this
+   * machine has too little memory.
    */
   skip(path: string, offset: number, message: string): void {
     if (message.endsWith(RECORD_EXCEEDS_HEAP)) throw new ReplayRefusedError(`${message} (${path}, byte ${offset})`);
@@ -60,8 +60,8 @@ export class Trial {
   }
 
   /**
-   * Returns true, and notes it as skipped, if the record or log entry at `offset` has spoilt the data of an earlier
-   * attempt.
+   * If the record or log entry at `offset` was half applied in an earlier attempt, adds it to `skipped` and returns
+   * true.
    */
   skipsSpoiler(path: string, offset: number): boolean {
     const message = this.spoilers.size === 0 ? undefined : this.spoilers.get(`${path}:${offset}`);
@@ -69,14 +69,17 @@ export class Trial {
     return message !== undefined;
   }
 
-  /** Ends this attempt, because the record or log entry at `offset` has failed in the middle of a change. */
+  /**
+   * Aborts this attempt, because the record or log entry at `offset` failed in the middle of a change and left the data
+   * inconsistent. The next attempt skips it.
+   */
   abandon(path: string, offset: number, message: string): never {
     this.spoilers.set(`${path}:${offset}`, message);
     throw new HalfAppliedError(message);
   }
 }
 
-/** Calls `attempt`, which begins with empty data, until no record fails in the middle of a change. */
+/** Repeats `attempt`, which must start from empty data each time, until no record fails in the middle of a change. */
 export function replayByTrial(attempt: (trial: Trial) => Replayed): Replayed {
   const spoilers = new Map<string, string>();
   for (;;) {

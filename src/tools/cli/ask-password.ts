@@ -1,4 +1,4 @@
-/** Reads a password from the terminal, which does not show it. */
+/** Reads a password from the terminal without echoing it. */
 import readline from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { toByteString } from '../../config/settings-words.ts';

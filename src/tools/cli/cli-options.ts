@@ -17,11 +17,11 @@ export interface TlsOptions {
   ciphers?: string;
   ciphersuites?: string;
   insecure?: boolean;
-  /** If true, the certificate must be that of the host. */
+  /** If true, the server's certificate must match the host name. */
   checksHost?: boolean;
 }
 
-/** Texts that are sent or printed are byte strings. */
+/** Strings that are sent to the server or printed are byte strings. */
 export interface CliOptions {
   mode: CliMode;
   host: string;
@@ -31,7 +31,10 @@ export interface CliOptions {
   /** The password, or null if no AUTH is sent. */
   password: string | null;
   asksPassword: boolean;
-  /** The password stands on the command line, where other users of the machine can see it. */
+  /**
+   * True if the password was given on the command line, where other users of the machine can see it, and the warning
+   * about that is not suppressed.
+   */
   showsPassword: boolean;
   db: number;
   resp3: 'no' | 'yes' | 'if possible';
@@ -40,20 +43,23 @@ export interface CliOptions {
   delimiters: Delimiters;
   /** True if messages that the server pushes are shown. */
   showsPushes: boolean;
-  /** The number of times to run the command. A number below 0 means for ever. */
+  /** The number of times to run the command. A negative number means forever. */
   repeat: number;
   intervalMs: number;
   failsOnError: boolean;
   quotedInput: boolean;
-  /** Standard input is the last argument, or the one with this text. */
+  /**
+   * If set, an argument is read from standard input: it is appended (-x, `tag` is null), or replaces the argument equal
+   * to `tag` (-X).
+   */
   stdinArgument: { tag: string | null } | null;
   evalFile: string;
   pipeTimeoutSeconds: number;
   pattern: string;
   count: number;
-  /** MOVED and ASK are followed. */
+  /** True if MOVED and ASK redirects are followed (-c). */
   followsRedirects: boolean;
-  /** What `--cluster` is to do, the replicas for each new master, and whether it may go on without asking. */
+  /** The `--cluster` subcommand, the number of replicas per new master, and whether to proceed without confirmation. */
   cluster: { command: string; replicas: number; isConfirmed: boolean };
   /** The command and its arguments; with `--cluster`, the addresses. */
   words: string[];
@@ -156,7 +162,7 @@ const WITH_VALUE: Readonly<Record<string, Apply>> = {
   '--tls-ciphersuites': tls('ciphersuites'),
 };
 
-/** Parses the command line. `args` is without node, the script and `cli`. Throws UsageError. */
+/** Parses the command line. `args` are the arguments after `cli`. Throws UsageError. */
 export function parseCliOptions(args: readonly string[], { env, isTerminal }: Surroundings): CliOptions {
   const options: CliOptions = {
     mode: 'command',
@@ -216,7 +222,10 @@ export function parseCliOptions(args: readonly string[], { env, isTerminal }: Su
   return options;
 }
 
-/** Returns the password that the environment has or whose file it names, as a byte string, or null. */
+/**
+ * Returns the password from REDISCLI_AUTH, or else from the file named by SKEIN_AUTH_FILE, as a byte string. Returns
+ * null if neither is set.
+ */
 function passwordOf({ REDISCLI_AUTH: text, SKEIN_AUTH_FILE: path }: Surroundings['env']): string | null {
   if (text !== undefined) return toByteString(text);
   if (!path) return null;

@@ -1,5 +1,5 @@
 /**
- * What the client program knows of its connection: database, transaction, subscriptions. Runs commands and shows their
+ * Tracks the state of the CLI's connection (database, transaction, subscriptions), runs commands, and prints their
  * replies as redis-cli does.
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,21 +17,21 @@ export interface Console {
   warn(bytes: string): void;
 }
 
-/** Commands whose reply is a text for people, by their first two words. */
+/** Matches the commands (with their subcommand) that reply with human-readable text, which is printed unquoted. */
 const PLAIN =
   /^(info|lolwut|debug htstats(-key)?|memory (malloc-stats|doctor)|cluster (nodes|info)|client (list|info)|latency (graph|doctor))$/;
 
 const SUBSCRIPTIONS = /^[ps]?(un)?subscribe$/;
 
-/** The kind, slot, host and port of a redirect. An empty host is that of the node which answers. */
+/** Captures the kind, slot, host and port of a redirect. An empty host means the host of the replying node. */
 const REDIRECT = /^(MOVED|ASK) (\d+) (.*):(\d+)$/;
-/** Nodes that disagree can send a client in a circle. */
+/** Limits redirects, because nodes that disagree about a slot can redirect a client in a loop. */
 const MAX_REDIRECTS = 16;
 
-/** Ends the program with exit status 1. */
+/** Makes the CLI print the message and exit with status 1. */
 export class CommandFailed extends Error {}
 
-/** Begins without a connection; `connect` or `run` makes one. */
+/** Starts disconnected; `connect` or `run` opens the connection. */
 export class ClientSession {
   readonly options: CliOptions;
   readonly console: Console;
@@ -39,7 +39,7 @@ export class ClientSession {
   address: Address;
   private link: ServerLink | null = null;
   private db = 0;
-  /** The database that the user has chosen. A new connection begins with it. */
+  /** The database that the user has selected. It is selected again after reconnecting. */
   private wantedDb: number;
   private dbBeforeMulti = 0;
   private inMulti = false;
@@ -133,13 +133,13 @@ export class ClientSession {
     return this.link !== null;
   }
 
-  /** The connection, for programs that use it directly. */
+  /** The underlying connection, for modes such as --pipe that use it directly. Throws LinkError if there is none. */
   get connection(): ServerLink {
     if (this.link === null) throw new LinkError('Server closed the connection');
     return this.link;
   }
 
-  /** Ends whatever waits for the server, on Ctrl-C. */
+  /** Handles Ctrl-C: closes the connection, which aborts any wait for the server. */
   abort(): void {
     this.aborted = true;
     this.link?.close();
@@ -194,11 +194,11 @@ export class ClientSession {
   }
 
   /**
-   * Shows the answer to a command that was sent, from the node that has its slot. Returns false if that node cannot be
-   * used.
+   * Prints the reply to a command that has been sent. With -c, follows MOVED and ASK redirects and resends the command.
+   * Returns false if the node of a redirect cannot be used.
    */
   private async followRedirects(name: string, words: readonly string[]): Promise<boolean> {
-    // Another node would run the command at once, outside of the transaction.
+    // Do not follow redirects inside MULTI: the other node would run the command immediately, outside the transaction.
     const maxRedirects = this.options.followsRedirects && !this.inMulti ? MAX_REDIRECTS : 0;
     for (let redirects = 0; ; redirects++) {
       const redirect = await this.follow(name, words, redirects < maxRedirects);
@@ -214,12 +214,12 @@ export class ClientSession {
   }
 
   /**
-   * Shows replies until the one that answers the command: messages for a subscriber may come before it. Returns null,
-   * or with `mayRedirect` the parts of a redirect, which is not shown.
+   * Prints replies up to and including the reply to the command; pub/sub messages may precede it. Returns null, unless
+   * `mayRedirect` is set and the reply is a redirect: then returns the REDIRECT match without printing it.
    */
   private async follow(name: string, words: readonly string[], mayRedirect: boolean): Promise<string[] | null> {
     const isPlain = PLAIN.test(name) || PLAIN.test(`${name} ${(words[1] ?? '').toLowerCase()}`);
-    // The server answers these once for each channel, in RESP3 by pushes.
+    // The server confirms subscribe and unsubscribe commands once per channel, with push messages in RESP3.
     let confirmations = SUBSCRIPTIONS.test(name) ? Math.max(1, words.length - 1) : 0;
     const includesPushes = confirmations > 0 || this.isSubscribed;
     for (;;) {
@@ -272,7 +272,10 @@ export class ClientSession {
     if (isUndone) this.db = this.wantedDb = this.dbBeforeMulti;
   }
 
-  /** Shows messages until `stop` resolves, or for ever. `notice` stands below them. */
+  /**
+   * Prints pub/sub messages until `stop` resolves or the subscriptions end. `notice` is shown below the messages while
+   * waiting.
+   */
   async showMessages(stop: Promise<void>, notice = ''): Promise<void> {
     let isStopped = false;
     void stop.then(() => {

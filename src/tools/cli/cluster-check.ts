@@ -1,6 +1,6 @@
 /**
- * `--cluster check`: asks each node, and reports disagreement, open slots and slots without an owner in the words of
- * redis-cli.
+ * `--cluster check`: queries each node, and reports configuration mismatches, open slots and uncovered slots in the
+ * same format as redis-cli.
  */
 import type { CliOptions } from './cli-options.ts';
 import type { Console } from './client-session.ts';
@@ -8,21 +8,21 @@ import { addressText, describeNode, type NodeLine, NodeLink, SLOTS, slotCount, s
 
 export interface AskedNode {
   readonly link: NodeLink;
-  /** What the node says about itself. */
+  /** The node's own line (`myself`) in its CLUSTER NODES. */
   readonly own: NodeLine;
   readonly view: readonly NodeLine[];
 }
 
 /**
- * Asks `first`, and all nodes that it knows. Those that cannot be reached are reported and left out, so their slots
- * have no owner.
+ * Queries `first` and every node that it lists. Unreachable nodes are reported and omitted, so their slots count as
+ * uncovered.
  */
 export async function askAllNodes(first: NodeLink, options: CliOptions, console: Console): Promise<AskedNode[]> {
   const known = await first.view();
   const nodes: AskedNode[] = [{ link: first, own: known[0], view: known }];
   for (const line of known.slice(1)) {
     if (line.flags.includes('handshake')) continue;
-    // A node that has failed may accept a connection and never answer.
+    // Do not connect to a failed node: it may accept the connection and never reply.
     if (line.flags.includes('fail') || line.flags.includes('noaddr')) {
       console.warn(`Node ${addressText(line)} (${line.id}) has failed or has no address, and is not asked`);
       continue;

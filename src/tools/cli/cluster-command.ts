@@ -25,7 +25,7 @@ function addressesOf({ cluster: { command, replicas }, words }: CliOptions): Nod
   if (command !== 'create' && command !== 'check')
     throw new UsageError(`skein cli has --cluster create and check. For '${command}', use redis-cli.`);
   if (replicas < 0) throw new UsageError('--cluster-replicas must not be negative.');
-  // `check` also takes host and port as two words.
+  // `check` also accepts the host and the port as two separate arguments.
   const texts = command === 'check' && words.length === 2 && /^\d+$/.test(words[1]) ? [words.join(':')] : words;
   if (texts.length === 0 || (command === 'check' && texts.length > 1))
     throw new UsageError('[ERR] Wrong number of arguments for specified --cluster sub command');

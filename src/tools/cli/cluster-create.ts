@@ -1,5 +1,6 @@
 /**
- * `--cluster create`: makes a cluster of empty nodes. Nothing changes before all are checked and the user has agreed.
+ * `--cluster create`: forms a cluster from empty nodes. No node is modified until all have been checked and the user
+ * has confirmed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CliOptions } from './cli-options.ts';
@@ -18,7 +19,10 @@ interface EmptyNode extends NodeLine {
 
 type Plan = readonly PlannedMaster<EmptyNode>[];
 
-/** Returns when all nodes serve, or false if the user has not agreed. Throws CommandFailed and LinkError. */
+/**
+ * Returns true once all nodes report `cluster_state:ok`, or false if the user does not confirm. Throws CommandFailed
+ * and LinkError.
+ */
 export async function createCluster(
   links: readonly NodeLink[],
   { replicas, isConfirmed }: CliOptions['cluster'],
@@ -41,7 +45,8 @@ export async function createCluster(
   }
   for (const { node, range } of plan) await node.link.must('CLUSTER', 'ADDSLOTSRANGE', ...range);
   print('>>> Nodes configuration updated\n>>> Assign a different config epoch to each node\n');
-  // A node that was reset keeps its epoch and refuses this. The bus then resolves equal epochs.
+  // Set the config epoch only where it is 0. A node that was reset keeps its epoch and rejects the command; the cluster
+  // bus then resolves any epoch collisions.
   for (const [i, { link }] of nodes.entries())
     if ((await link.must('CLUSTER', 'INFO')).includes('cluster_my_epoch:0\r'))
       await link.must('CLUSTER', 'SET-CONFIG-EPOCH', i + 1);

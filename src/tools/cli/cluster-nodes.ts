@@ -1,4 +1,4 @@
-/** The nodes of a cluster as `--cluster` sees them: a connection to each, and what it says in CLUSTER NODES. */
+/** Helpers for `--cluster`: a connection to each node, and a parser for CLUSTER NODES. */
 import type { CliOptions } from './cli-options.ts';
 import { ClientSession, CommandFailed, type Console } from './client-session.ts';
 
@@ -54,13 +54,16 @@ function parseLine(line: string): NodeLine {
   };
 }
 
-/** Returns a text that is the same for nodes that agree about the owners of all slots. */
+/**
+ * Returns a canonical string for the slot assignment in `view`. It is equal for nodes that agree on the owner of every
+ * slot.
+ */
 export function slotOwners(view: readonly NodeLine[]): string {
   const owners = view.filter(({ ranges }) => ranges.length > 0).map(({ id, ranges }) => `${id} ${ranges.join(' ')}`);
   return owners.sort().join('\n');
 }
 
-/** Returns the lines with which redis-cli describes a node. `replicas` is the number that follow it. */
+/** Formats a node as redis-cli does. `replicas` is the node's number of replicas. */
 export function describeNode(
   node: Pick<NodeLine, 'id' | 'host' | 'port' | 'master' | 'ranges'>,
   replicas: number,
@@ -86,7 +89,7 @@ export class NodeLink implements NodeAddress {
     this.session = new ClientSession({ ...options, host, port, socket: '', db: 0 }, console, false);
   }
 
-  /** Connects with the password and TLS of `options`. Returns null, after a message, if that fails. */
+  /** Connects with the credentials and TLS settings in `options`. On failure, prints the error and returns null. */
   static async open(address: NodeAddress, options: CliOptions, console: Console): Promise<NodeLink | null> {
     const link = new NodeLink(address, options, console);
     return (await link.session.connect()) ? link : null;
@@ -105,7 +108,10 @@ export class NodeLink implements NodeAddress {
     throw new CommandFailed(`[ERR] Node ${addressText(this)} replied with error:\n${text}`);
   }
 
-  /** Returns all nodes that this one knows. The first is the node itself, with the address of this connection. */
+  /**
+   * Returns the parsed CLUSTER NODES of this node. The first entry is the node itself, with the address of this
+   * connection.
+   */
   async view(): Promise<NodeLine[]> {
     const lines = (await this.must('CLUSTER', 'NODES')).split('\n').filter(Boolean).map(parseLine);
     const own = lines.find(({ flags }) => flags.includes('myself'));

@@ -1,4 +1,4 @@
-/** Decides which nodes of a new cluster become masters, which slots they get, and whom the others follow. */
+/** Plans a new cluster: which nodes become masters, which slots they get, and which master each replica replicates. */
 import { SLOTS, type SlotRange } from './cluster-nodes.ts';
 
 export interface PlannedMaster<Node> {
@@ -12,15 +12,16 @@ interface OnHost {
 }
 
 /**
- * Spreads `masterCount` masters over the hosts, and gives them the other nodes as replicas, from other hosts where it
- * can.
+ * Spreads `masterCount` masters over the hosts, and assigns the remaining nodes as replicas, on a different host than
+ * their master where possible.
  */
 export function planCluster<Node extends OnHost>(nodes: readonly Node[], masterCount: number): PlannedMaster<Node>[] {
   const hosts = [...Map.groupBy(nodes, ({ host }) => host).values()];
   const inTurn = nodes.flatMap((_, round) => hosts.flatMap((ofHost) => ofHost.slice(round, round + 1)));
   const firstSlot = (i: number): number => Math.round((i * SLOTS) / masterCount);
   const masters = inTurn.slice(0, masterCount);
-  // The replica at an index follows the master at that index, modulo their number.
+  // Replica i is assigned to master i modulo `masterCount`. Swap replicas whenever that leaves fewer on the host of
+  // their master.
   const replicas = inTurn.slice(masterCount);
   const clashes = (place: number, replica: Node): number => Number(masters[place % masterCount].host === replica.host);
   for (let i = 0; i < replicas.length; i++) {

@@ -41,7 +41,7 @@ function entriesOf(docs: Reply): Entry[] {
   return entries.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** An immutable index of one reply to COMMAND DOCS. Get it by `load`. */
+/** An immutable index of one reply to COMMAND DOCS. Create it with `load`. */
 export class CommandHelp {
   private readonly entries: readonly Entry[];
 

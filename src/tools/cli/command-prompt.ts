@@ -8,7 +8,7 @@ import { LineEditor } from './line-editor.ts';
 import { type LineSource, PipedLines } from './line-source.ts';
 import { leadingInteger } from './option-values.ts';
 
-/** Slower commands have their time shown. */
+/** The elapsed time is printed for commands that take at least this long. */
 const SLOW_MS = 500;
 
 const READING = 'Reading messages... (press Ctrl-C to quit or any key to type command)';
@@ -37,7 +37,7 @@ class CommandPrompt {
     for (;;) {
       const line = await lines.next(session.prompt);
       if (line === null) {
-        // The end of the input ends subscriptions first.
+        // In subscribed mode, the end of input only leaves that mode (by reconnecting), and does not exit.
         if (session.isSubscribed && (await session.connect())) continue;
         break;
       }
@@ -108,7 +108,7 @@ class CommandPrompt {
       const elapsedMs = performance.now() - startMs;
       if (elapsedMs >= SLOW_MS && session.options.format === 'text')
         session.console.print(`(${(elapsedMs / 1000).toFixed(2)}s)\n`);
-      // Before the login, the server may have refused to describe its commands.
+      // Retry loading the help, because the server may have rejected COMMAND DOCS before authentication.
       if (this.history !== null && (name === 'auth' || name === 'hello')) await this.loadHelp();
     }
   }

@@ -5,11 +5,11 @@ export interface Argument {
   /** The type, such as `key`, `oneof`, `block` or `pure-token`. */
   readonly type: string;
   readonly name: string;
-  /** The word that introduces it, or ''. */
+  /** The keyword that precedes the argument, such as `EX`, or ''. */
   readonly token: string;
   readonly isOptional: boolean;
   readonly isMultiple: boolean;
-  /** The token stands before each repetition, too. */
+  /** True if the token is repeated before each occurrence of the argument. */
   readonly repeatsToken: boolean;
   readonly parts: readonly Argument[];
 }
@@ -64,7 +64,7 @@ export function missingArguments(list: readonly Argument[], words: readonly stri
   const missing = [...list];
   let at = 0;
   while (at < words.length && missing.length > 0) {
-    // Optional arguments that stand together may come in any order.
+    // Adjacent optional arguments may be given in any order.
     const firstRequired = missing.findIndex((argument) => !argument.isOptional);
     const optional = firstRequired < 0 ? missing : missing.slice(0, firstRequired);
     const found = optional.findIndex((argument) => beginsWith(argument, words[at]));
@@ -75,7 +75,7 @@ export function missingArguments(list: readonly Argument[], words: readonly stri
     const later = missing.toSpliced(next, 1);
     do at += countedWords(argument, words[at + 1]) ?? wordsOf(argument, words[at]);
     while (argument.isMultiple && at < words.length && !later.some((one) => hasToken(one, words[at])));
-    // Another repetition may follow.
+    // Keep a repeatable argument in the result, because the user may type it again.
     if (argument.isMultiple && at >= words.length) break;
     missing.splice(next, 1);
   }
@@ -96,8 +96,8 @@ function beginsWith(argument: Argument, word: string): boolean {
 }
 
 /**
- * Returns the number of words in a list such as `PREFIX 2 a b`, whose second word is `count`. Returns null for other
- * arguments.
+ * Returns the total number of words in a counted list such as `PREFIX 2 a b`, where `count` is the second word. Returns
+ * null if the argument is not a counted list.
  */
 function countedWords({ type, token, parts }: Argument, count = ''): number | null {
   const isCounted = type === 'block' && token !== '' && parts[0].name === 'nargs';

@@ -1,6 +1,6 @@
 /**
- * Lines that were typed before: the file of redis-cli, so both programs share it. Commands with secrets are not
- * written.
+ * The command history. It uses the same file as redis-cli, so both programs share it. Commands that may contain secrets
+ * are not saved.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -8,13 +8,19 @@ import { join } from 'node:path';
 
 const MAX_LINES = 1000;
 
-/** Returns the path of a personal file, or null if `/dev/null` turns it off. */
+/**
+ * Returns the path in the environment variable `variable`, or else `name` in the home directory. Returns null if the
+ * path is `/dev/null`, which disables the file.
+ */
 export function personalFile(variable: string, name: string): string | null {
   const path = process.env[variable] || join(homedir(), name);
   return path === '/dev/null' ? null : path;
 }
 
-/** With a null path the lines stay in memory. The constructor cuts the file to MAX_LINES; failed writes are ignored. */
+/**
+ * With a null path, the history is kept only in memory. The constructor trims the file to MAX_LINES. Write errors are
+ * ignored.
+ */
 export class HistoryFile {
   /** The lines, oldest first. */
   readonly lines: string[];
@@ -31,7 +37,7 @@ export class HistoryFile {
   add(line: string, words: readonly string[]): void {
     if (isSecret(words) || line === this.lines.at(-1)) return;
     this.lines.push(line);
-    // The line is appended, because other sessions write to the file, too.
+    // Append instead of rewriting, because other sessions may write to the same file.
     this.write((file) => appendFileSync(file, `${line}\n`, { mode: 0o600 }));
   }
 
@@ -39,7 +45,7 @@ export class HistoryFile {
     try {
       if (this.path !== null) change(this.path);
     } catch {
-      // If the home directory is read-only, the history ends with the session.
+      // Ignore write errors, such as a read-only home directory. The history is then not persisted.
     }
   }
 }

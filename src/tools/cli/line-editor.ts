@@ -1,4 +1,4 @@
-/** The terminal: editing, history, completion, and grey hints behind the cursor. */
+/** The interactive line editor: editing, history, completion, and grey syntax hints after the cursor. */
 
 import readline from 'node:readline';
 import Denque from 'denque';
@@ -53,7 +53,7 @@ export class LineEditor implements LineSource {
       if (this.isWaiting) this.end();
       else behaviour.interrupt();
     });
-    // The hint is cleared before the editor handles the key, which may end the line or move in it.
+    // Clear the hint before readline handles the key, because the key may submit the line or move the cursor.
     input.prependListener('keypress', () => this.clearHint());
     input.on('keypress', () => {
       this.wake();
@@ -64,7 +64,7 @@ export class LineEditor implements LineSource {
   async next(prompt: string): Promise<string | null> {
     if (this.lines.length === 0 && !this.ended) {
       this.editor.setPrompt(prompt);
-      // This keeps what was typed meanwhile.
+      // Preserve the cursor position, so that input typed while the last command ran is kept.
       this.editor.prompt(true);
     }
     this.isWaiting = true;
@@ -73,7 +73,7 @@ export class LineEditor implements LineSource {
     const line = this.lines.shift();
     if (line !== undefined) return line;
     process.stdout.write('\n');
-    // A subscriber that pressed Ctrl-C gets another prompt.
+    // Reset the flag unless the input is really closed, so that a subscriber who pressed Ctrl-C gets another prompt.
     this.ended = this.isClosed;
     return null;
   }
@@ -93,7 +93,7 @@ export class LineEditor implements LineSource {
     this.wake();
   }
 
-  /** Draws the hint after the editor has drawn the line, and once for all keys that came together. */
+  /** Schedules drawing the hint after readline has redrawn the line, once for all keys that arrive together. */
   private drawHintSoon(): void {
     if (this.willDraw) return;
     this.willDraw = true;

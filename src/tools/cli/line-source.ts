@@ -11,11 +11,14 @@ export interface LineSource {
   close(): void;
 }
 
-/** Splits a stream at LF, and keeps a CR. A last line without LF counts; after it `next` returns null. */
+/**
+ * Splits a stream into lines at LF; a CR is preserved. A final line without LF is also returned, after which `next`
+ * returns null.
+ */
 export class PipedLines implements LineSource {
   private readonly chunks: AsyncIterator<string>;
   private readonly parts: string[] = [];
-  /** Complete lines that were read, the next one last. */
+  /** The complete lines read so far, in reverse order so that `pop` returns the next line. */
   private lines: string[] = [];
   private ended = false;
 

@@ -1,4 +1,4 @@
-/** Values of options on the command line, and what is wrong with them. */
+/** Parsing and error reporting for command-line option values. */
 import { splitWords, toByteString } from '../../config/settings-words.ts';
 
 /** An error in the command line. Its message is shown to the user. */
@@ -16,7 +16,10 @@ export function portNumber(text: string): number {
   return value;
 }
 
-/** Returns the bytes of a word in quotes. Other words stay as they are. */
+/**
+ * Removes the quotes and resolves the escapes of a quoted argument; an unquoted argument is unchanged. Returns a byte
+ * string. Throws UsageError with `errorText` if the quoting is invalid.
+ */
 export function unquoted(word: string, errorText: string): string {
   const bytes = toByteString(word);
   if (!/^["']/.test(bytes)) return bytes;
@@ -36,7 +39,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'Connection timed out',
 };
 
-/** Returns the reason why the system refused something, as C programs say it. */
+/** Returns the strerror text for common system errors, or else the error's message. */
 export function systemReason(error: Error): string {
   return REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? error.message;
 }

@@ -1,4 +1,4 @@
-/** `--pipe`: sends standard input to the server as it is, and counts the replies. */
+/** `--pipe`: sends standard input to the server unmodified, and counts the replies. */
 import { randomUUID } from 'node:crypto';
 import { frameText } from '../../resp/request-frame.ts';
 import type { ClientSession } from './client-session.ts';
@@ -7,7 +7,7 @@ import { LinkError } from './server-link.ts';
 /** Returns the exit status: 1 if a command failed or replies are missing. */
 export async function pipeInput(session: ClientSession, input: AsyncIterable<Buffer>): Promise<number> {
   const { connection: link, console: terminal, options } = session;
-  // The server echoes this text after all other replies.
+  // A unique marker that is sent with ECHO after the input. Its reply shows that all other replies have arrived.
   const last = randomUUID();
   let errors = 0;
   let replies = 0;
@@ -22,7 +22,7 @@ export async function pipeInput(session: ClientSession, input: AsyncIterable<Buf
   }, 100);
   const sending = (async () => {
     for await (const chunk of input) if (!link.write(chunk)) await link.drained();
-    // The empty line ends a command without a line end.
+    // The leading CRLF terminates a final inline command that lacks a line ending.
     link.write(Buffer.from(`\r\n${frameText(['ECHO', last])}`));
     isSent = true;
     lastReplyMs = performance.now();

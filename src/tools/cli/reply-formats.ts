@@ -84,7 +84,7 @@ function addKey(out: string[], key: Reply, quote: (text: string) => string): voi
   out.push(text.startsWith('"') ? text : `"${text}"`);
 }
 
-/** Quotes a byte string. Bytes above ASCII stay as they are: they are UTF-8 already. */
+/** Quotes a byte string as JSON. Non-ASCII bytes are left unchanged, because they are assumed to be UTF-8 already. */
 function jsonString(text: string): string {
   return JSON.stringify(text);
 }

@@ -10,7 +10,7 @@ const EMPTY: Readonly<Record<string, string>> = {
 };
 const MARKS: Readonly<Record<string, string>> = { set: '~', map: '#' };
 
-/** Returns the text of a reply. `indent` stands before all lines but the first. */
+/** Formats a reply for the terminal. Every line except the first is prefixed with `indent`. */
 export function textOf(reply: Reply, indent = ''): string {
   const out: string[] = [];
   add(out, reply, indent);

@@ -19,12 +19,12 @@ const terminal: Console = {
   warn: (bytes) => process.stderr.write(`${bytes}\n`, 'latin1'),
 };
 
-/** Runs the client, and returns the exit status. `args` is without `cli`. */
+/** Runs the CLI and returns the exit status. `args` are the arguments after `cli`. */
 export async function runCli(args: readonly string[]): Promise<number> {
-  // The reader of a pipe may end early, as in `skein cli --scan | head`.
+  // Exit quietly if the reader of a pipe closes it early, as in `skein cli --scan | head`.
   process.stdout.on('error', () => process.exit(0));
   const status = await runProgram(args);
-  // A pipe may not have taken everything yet.
+  // Wait until standard output is flushed, because writes to a pipe may still be pending.
   await new Promise((resolve) => process.stdout.write('', resolve));
   return status;
 }
@@ -63,7 +63,7 @@ async function runMode(options: CliOptions): Promise<number> {
   }
   const { mode } = options;
   if (mode === 'command' || mode === 'eval') {
-    // If this fails, the command connects again and reports the error.
+    // Connect silently. If this fails, running the command reconnects and reports the error.
     await session.connect(true);
     return runCommand(session, commandWords(options));
   }
@@ -86,7 +86,9 @@ async function runCommand(session: ClientSession, words: readonly string[]): Pro
   return done ? 0 : 1;
 }
 
-/** Returns the command of the command line, with standard input or a script file put in. */
+/**
+ * Returns the command given on the command line, with standard input (-x, -X) or the script file (--eval) substituted.
+ */
 function commandWords({ mode, words, stdinArgument, evalFile }: CliOptions): string[] {
   if (mode === 'eval') return evalWords(evalFile, words);
   if (stdinArgument === null) return words;

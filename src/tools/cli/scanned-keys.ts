@@ -17,7 +17,7 @@ async function* scannedKeys(session: ClientSession): AsyncGenerator<string[]> {
   } while (cursor !== '0');
 }
 
-/** Prints one key on each line, quoted in the format `text`. As with SCAN, a key may come twice. */
+/** Prints one key per line, quoted if the output format is `text`. As with SCAN, a key may appear twice. */
 export async function listKeys(session: ClientSession): Promise<void> {
   const isQuoted = session.options.format === 'text';
   for await (const keys of scannedKeys(session))
@@ -53,7 +53,7 @@ export async function findBigKeys(session: ClientSession): Promise<void> {
     const known = keys.map((key, i) => ({ key, type: types[i].text })).filter(({ type }) => type in MEASURES);
     const sizes = await session.askAll(known.map(({ key, type }) => [...MEASURES[type][0].split(' '), key]));
     for (const [i, { key, type }] of known.entries()) {
-      // Otherwise the key was deleted or replaced meanwhile.
+      // A non-integer reply means that the key was deleted or changed its type since TYPE ran.
       if (sizes[i].kind === 'integer') record(found, type, key, Number(sizes[i].text));
     }
   }

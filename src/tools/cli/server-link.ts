@@ -12,7 +12,7 @@ export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'tls'>;
 const KEEP_ALIVE_MS = 15_000;
 const HIGH_WATER_REPLIES = 1000;
 
-/** The connection cannot be made, or has ended. */
+/** The connection could not be opened, or has closed. */
 export class LinkError extends Error {}
 
 function linkError(error: Error): LinkError {
@@ -40,14 +40,14 @@ function tlsSettings(options: TlsOptions, host: string): import('node:tls').Conn
   const ca = [...(cacert === undefined ? [] : readCaBundle(cacert)), ...directory];
   const names = [ciphersuites, ciphers].filter((one) => one !== undefined);
   return {
-    // An empty directory must not fall back to the public CAs.
+    // Pass `ca` even if it is empty, so that an empty CA directory does not fall back to the public CAs.
     ...(cacert === undefined && cacertdir === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert: readFileSync(cert) }),
     ...(key === undefined ? {} : { key: readFileSync(key) }),
     ...(sni === undefined ? (net.isIP(host) === 0 ? { servername: host } : {}) : { servername: sni }),
     ...(names.length > 0 ? { ciphers: names.join(':') } : {}),
     rejectUnauthorized: insecure !== true,
-    // As in redis-cli, the certificate must be trusted, but may be of any host.
+    // As in redis-cli, the certificate must be trusted, but its host name is not verified unless `checksHost` is set.
     ...(options.checksHost ? {} : { checkServerIdentity: () => undefined }),
   };
 }
@@ -113,7 +113,7 @@ export class ServerLink {
     }
   }
 
-  /** Returns the next reply if it is here already, or else null. */
+  /** Returns the next reply if it has already arrived, otherwise null. */
   take(): Reply | null {
     if (this.taken === this.replies.length) return null;
     const reply = this.replies[this.taken++];
@@ -133,7 +133,7 @@ export class ServerLink {
     return this.ended !== null;
   }
 
-  /** Resolves when a reply is here or the connection has ended. */
+  /** Resolves when a reply is available or the connection has closed. */
   async arrival(): Promise<void> {
     if (this.taken < this.replies.length || this.ended !== null) return;
     await new Promise<void>((resolve) => {

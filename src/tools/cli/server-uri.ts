@@ -2,7 +2,7 @@
 import { toByteString } from '../../config/settings-words.ts';
 import { leadingInteger, UsageError } from './option-values.ts';
 
-/** The parts that a URI names; the others are absent. User and password are byte strings. */
+/** The components of a URI; omitted components are absent. The user and the password are byte strings. */
 export interface ServerUri {
   readonly isTls: boolean;
   readonly user?: string;

@@ -23,7 +23,7 @@ export interface HealthOptions {
   readonly address: Address;
   readonly isLiveness: boolean;
   readonly timeoutMs: number;
-  /** The words of AUTH as byte strings, or null if there is no password. */
+  /** The AUTH command as byte strings, or null if neither a user nor a password was given. */
   readonly login: readonly string[] | null;
 }
 
@@ -48,7 +48,7 @@ const OPTIONS = {
 
 const MAX_TIMEOUT_SECONDS = 3600;
 
-/** Parses the arguments behind `health`, and reads the password. Returns null for --help. Throws UsageError. */
+/** Parses the arguments after `health`, and reads the password. Returns null for --help. Throws UsageError. */
 export function parseHealthOptions(args: string[], env: NodeJS.ProcessEnv): HealthOptions | null {
   const values = parsedValues(args);
   if (values.help) return null;
@@ -65,7 +65,7 @@ export function parseHealthOptions(args: string[], env: NodeJS.ProcessEnv): Heal
     address: { host, port, socket, tls: usesTls ? tls : null },
     isLiveness: values.live === true,
     timeoutMs: seconds * 1000,
-    // A user without a password accepts any.
+    // With --user, send AUTH even if the password is empty, because a `nopass` user accepts any password.
     login: password === '' && user === undefined ? null : ['AUTH', ...name, password],
   };
 }
@@ -78,12 +78,15 @@ function parsedValues(args: string[]) {
   }
 }
 
-/** REDISCLI_AUTH comes first, as in `skein cli`. */
+/** Returns the path in SKEIN_AUTH_FILE, unless REDISCLI_AUTH is set, which takes precedence as in `skein cli`. */
 function defaultPasswordFile(env: NodeJS.ProcessEnv): string | undefined {
   return env['REDISCLI_AUTH'] === undefined ? env['SKEIN_AUTH_FILE'] || undefined : undefined;
 }
 
-/** Returns the password as a byte string, or ''. The line break at the end of a file is not a part of it. */
+/**
+ * Returns the password from the file `path`, or else from REDISCLI_AUTH, as a byte string; '' if there is none. A
+ * trailing line break in the file is removed.
+ */
 function readPassword(path: string | undefined, env: NodeJS.ProcessEnv): string {
   if (path === undefined) return toByteString(env['REDISCLI_AUTH'] ?? '');
   try {

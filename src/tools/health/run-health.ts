@@ -1,11 +1,11 @@
-/** `skein health`: asks a server over its port for clients what `/readyz` and `/healthz` say over HTTP. */
+/** `skein health`: performs the checks of `/readyz` and `/healthz` over the RESP port instead of HTTP. */
 import { UsageError } from '../cli/option-values.ts';
 import { LinkError, ServerLink } from '../cli/server-link.ts';
 import { HEALTH_USAGE, type HealthOptions, parseHealthOptions } from './health-options.ts';
 
 /**
- * Runs `skein health`, and returns the exit status. Every failure is 1, because Docker reserves 2. The caller must end
- * the process.
+ * Runs `skein health` and returns the exit status. Every failure returns 1, because Docker's HEALTHCHECK reserves 2.
+ * The caller must exit the process.
  */
 export async function runHealth(args: string[]): Promise<number> {
   let options: HealthOptions | null;
@@ -39,7 +39,7 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     const link = await ServerLink.open(address);
     link.send(login ?? (isLiveness ? ['PING'] : ['INFO', 'health']));
     let reply = await link.next();
-    // An error such as LOADING or NOAUTH also shows that the process serves.
+    // Any reply shows that the process is alive, even an error such as LOADING or NOAUTH.
     if (isLiveness) return [];
     if (login !== null && (reply.kind !== 'error' || reply.text.startsWith('LOADING'))) {
       link.send(['INFO', 'health']);
@@ -48,11 +48,12 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     return reply.kind === 'error' ? [`refused: ${reply.text}`] : reasonsIn(reply.text);
   } catch (error) {
     if (!(error instanceof LinkError)) throw error;
-    // A server that has too many clients answers TLS with an alert.
+    // At `maxclients`, the server rejects a TLS handshake with this alert, so the server is alive.
     const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
     if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')
       return isLiveness ? [] : ['refused: The server takes no TLS connection now, as at maxclients.'];
-    // On a Unix socket its refusal can close the connection before the question is written.
+    // On a Unix socket, a server that rejects the client can close the connection before the command is written. The
+    // server is then alive.
     if (code === 'EPIPE' && isLiveness) return [];
     return [`no-answer: ${address.socket || `${address.host}:${address.port}`}: ${error.message}`];
   }

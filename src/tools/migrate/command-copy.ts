@@ -8,9 +8,12 @@ import type { Peer, Words } from './peer.ts';
 export interface CommandCopy {
   /** The reply to TYPE. */
   readonly type: string;
-  /** The commands that create the key: none if it is gone, and null if ordinary commands cannot read its type. */
+  /**
+   * The commands that recreate the key. Empty if the key no longer exists, and null if ordinary commands cannot read
+   * its type.
+   */
   readonly commands: readonly Words[] | null;
-  /** True if the value has idempotent producers or nacked entries, which the commands leave out. */
+  /** True if the value is a stream with idempotent producers or NACKed entries, which the commands do not recreate. */
   readonly isLossy: boolean;
 }
 
@@ -20,7 +23,10 @@ interface TypeReader {
   write(key: string, reply: Reply): Words[];
 }
 
-/** The words per command. The number is even, so no pair is split. */
+/**
+ * The maximum number of element arguments per command. It is even, so that field-value and score-member pairs are never
+ * split.
+ */
 const WORDS_PER_COMMAND = 1000;
 
 const texts = ({ items }: Reply): string[] => items.map(({ text }) => text);
@@ -48,7 +54,7 @@ const READERS: ReadonlyMap<string, TypeReader> = new Map(
   }),
 );
 
-/** Returns true for the reply to a read of a key that was deleted or replaced since its TYPE. */
+/** Returns true if the reply shows that the key was deleted or changed its type since TYPE ran. */
 function isGone({ kind, text }: Reply): boolean {
   return kind === 'nil' || (kind === 'error' && /^(WRONGTYPE|ERR no such key)|wrong Redis type/.test(text));
 }
@@ -83,7 +89,7 @@ async function fieldExpiries(source: Peer, hashes: [key: string, fields: string[
     if (reply.kind === 'error' && !isGone(reply) && !reply.text.startsWith('ERR unknown command'))
       throw source.refusal('HPEXPIRETIME', reply);
     for (const [at, time] of texts(reply).entries()) {
-      // -1 stands for no expiry time, and -2 for a field that is gone.
+      // HPEXPIRETIME returns -1 for a field without an expiry time, and -2 for a field that no longer exists.
       if (time === '-2') commands.get(key)!.push(['HDEL', key, batch[at]]);
       else if (time !== '-1') commands.get(key)!.push(['HPEXPIREAT', key, time, 'FIELDS', '1', batch[at]]);
     }
@@ -91,7 +97,7 @@ async function fieldExpiries(source: Peer, hashes: [key: string, fields: string[
   return commands;
 }
 
-/** Returns a member of a map in RESP2. A missing one looks like nil. */
+/** Looks up `name` in a RESP2 map (a flat array of names and values). Returns a nil reply if it is missing. */
 function member({ items }: Reply, name: string): Reply {
   const at = items.findIndex(({ text }, i) => i % 2 === 0 && text === name);
   return at < 0 ? { kind: 'nil', text: '', items: [] } : items[at + 1];
@@ -107,12 +113,13 @@ function idValue(id: string): bigint {
   return (ms << 64n) | sequence;
 }
 
-/** `info` is the reply to XINFO STREAM FULL. */
+/** Returns the commands that recreate a stream. `info` is the reply to XINFO STREAM FULL. */
 function streamCommands(key: string, info: Reply): Words[] {
   const text = (name: string): string => member(info, name).text;
   const groups = member(info, 'groups').items;
   const entries = new Map(member(info, 'entries').items.map(({ items: [id, fields] }) => [id.text, texts(fields)]));
-  // XCLAIM needs the entry, so pending entries that were deleted exist until the groups are complete.
+  // XCLAIM requires the entry to exist, so deleted entries that are still pending are added temporarily, and removed
+  // after the groups are restored.
   const pending = groups.flatMap((group) => member(group, 'pending').items.map(({ items }) => items[0].text));
   const deleted = [...new Set(pending)].filter((id) => !entries.has(id));
   const ids = [...entries.keys(), ...deleted].map((id) => ({ id, value: idValue(id) }));
@@ -120,12 +127,13 @@ function streamCommands(key: string, info: Reply): Words[] {
   const [firstId] = entries.keys();
   const isConfigured = text('idmp-duration') !== '';
   return [
-    // An empty stream can only be created with a group.
+    // Create the stream by creating and destroying a group with MKSTREAM, because the stream may have no entries.
     ['XGROUP', 'CREATE', key, '', '0', 'MKSTREAM'],
     ['XGROUP', 'DESTROY', key, ''],
     ...ids.map(({ id }) => ['XADD', key, id, ...(entries.get(id) ?? ['', ''])]),
     ...groups.flatMap((group) => groupCommands(key, group)),
-    // Unlike XDEL, trimming does not raise the maximal deleted id.
+    // Remove leading placeholder entries with XTRIM, which, unlike XDEL, does not raise the stream's
+    // max-deleted-entry-id.
     firstId === undefined ? ['XTRIM', key, 'MAXLEN', '0'] : ['XTRIM', key, 'MINID', firstId],
     ...inBatches(['XDEL', key], deleted),
     [

@@ -1,15 +1,15 @@
-/** Computes the digests by which `skein migrate` compares values whose bytes differ. */
+/** Computes encoding-independent digests, which `skein migrate` uses to compare values whose DUMP payloads differ. */
 import { ToolPool } from '../check/tool-pool.ts';
 import { PayloadError, PayloadInspector } from './payload-inspector.ts';
 
-/** A task gets payloads of at least this size together, so that its message costs little beside its work. */
+/** The minimum total payload size per task, so that the messaging overhead is small relative to the work. */
 const TASK_BYTES = 16 << 10;
-/** Digests of this many bytes take about as long as the start of a thread. */
+/** Threads are used only after this many bytes, which take about as long to digest as a thread takes to start. */
 const BYTES_BEFORE_THREADS = 1 << 20;
 
 /** The arguments of `PayloadInspector.fingerprint`. */
 export type FingerprintRequest = readonly [payload: string, nowMs: number, isPlain: boolean];
-/** What a PayloadError says. */
+/** The contents of a PayloadError, as a plain object that can cross threads. */
 export interface Unreadable {
   readonly errorText: string;
   readonly foreignType: string | null;
@@ -18,10 +18,13 @@ export type Fingerprint = string | null | Unreadable;
 
 let inspector: PayloadInspector | undefined;
 
-/** Returns the one PayloadInspector of this thread. Each reserves much address space. */
+/**
+ * Returns this thread's PayloadInspector, creating it on first use. It is shared because each instance reserves a lot
+ * of address space.
+ */
 export const ownInspector = (): PayloadInspector => (inspector ??= new PayloadInspector());
 
-/** The task of a thread. */
+/** The task that pool threads run: computes the fingerprint of each request, or an `Unreadable` for a PayloadError. */
 export function runFingerprintTask(requests: readonly FingerprintRequest[]): Fingerprint[] {
   return requests.map((request) => {
     try {
@@ -33,7 +36,10 @@ export function runFingerprintTask(requests: readonly FingerprintRequest[]): Fin
   });
 }
 
-/** Computes fingerprints on all cores, once a move has shown that it needs many. */
+/**
+ * Computes fingerprints on this thread at first, and on a thread pool once more than BYTES_BEFORE_THREADS have been
+ * requested.
+ */
 export class Fingerprints {
   private readonly pool = new ToolPool('runFingerprintTask', runFingerprintTask);
   private seenBytes = 0;

@@ -1,4 +1,4 @@
-/** Reads keys at both servers, and decides whether they are equal. */
+/** Reads keys from the source and the target, compares them, and copies them. */
 import { quoteWord } from '../../config/settings-words.ts';
 import { STREAM_TYPE } from '../../storage/keyspace/data-types/stream-type.ts';
 import { MAX_EXPIRY_MS } from '../../storage/keyspace/entry.ts';
@@ -17,18 +17,21 @@ import {
 } from './payload-inspector.ts';
 import { type KeyBatch, MigrateError, type Peer, type Words } from './peer.ts';
 
-/** The replies to one batch of DUMPs lie in the memory of the source, which must not run short of it. */
+/** Limits the total size of one batch of DUMPs, because the source buffers their replies in memory. */
 const BATCH_BYTES = 8 << 20;
-/** The size of a key if the source forbids MEMORY USAGE. */
+/** The size assumed for each key if the source does not allow MEMORY USAGE. */
 const ASSUMED_BYTES = 128 << 10;
-/** Two reads are never at the same time, so what expires this soon may be gone at only one server. */
+/**
+ * The two servers are never read at exactly the same time, so data that expires within this margin may be missing on
+ * only one of them.
+ */
 const EXPIRY_MARGIN_MS = 1000;
 const PERSISTENT = '-1';
 const ABSENT = '-2';
 
 export interface Value {
   readonly payload: string;
-  /** The unix ms at which the key expires, or 0. It is a text, because it may exceed 2^53. */
+  /** The key's expiry time in Unix ms, or '0' for none. It is a string, because it may exceed 2^53. */
   readonly expiry: string;
 }
 
@@ -44,7 +47,7 @@ export class KeyValues {
   hasNewerVersion = false;
   private readonly inspector = ownInspector();
   private readonly fingerprints = new Fingerprints();
-  /** How far the later of the servers' clocks is ahead of this machine's, in ms. */
+  /** How far the more advanced of the two server clocks is ahead of this machine's clock, in ms. */
   private readonly clockLeadMs: number;
 
   constructor(
@@ -61,7 +64,9 @@ export class KeyValues {
     this.clockLeadMs = clockLeadMs;
   }
 
-  /** Cuts a batch into parts whose values have a bounded size, unless a part is a single key. */
+  /**
+   * Splits a batch into smaller batches whose values total at most BATCH_BYTES. A larger key gets a batch of its own.
+   */
   async split({ db, keys }: KeyBatch): Promise<KeyBatch[]> {
     await this.source.select(db);
     const sizes = await this.source.tryAll(keys.map((key) => ['MEMORY', 'USAGE', key]));
@@ -80,9 +85,11 @@ export class KeyValues {
   }
 
   /**
-   * Returns the values at the source as payloads that Skein reads, and notes the omissions. A key is null if it is
-   * absent or cannot move. `decodesAll` also finds unknown encodings inside a known form; after the first unknown
-   * encoding that is always done.
+   * Reads the values from the source as payloads that Skein can decode, and records any omissions. An entry is null if
+   * the key is absent or cannot be migrated.
+   *
+   * By default, only payloads of an unknown RDB type are decoded. With `decodesAll`, or once an unknown encoding has
+   * been seen, every payload is decoded, which also detects unknown encodings within a known RDB type.
    */
   async atSource(batch: KeyBatch, decodesAll = false): Promise<(Value | null)[]> {
     const { db, keys } = batch;
@@ -111,7 +118,10 @@ export class KeyValues {
     return values;
   }
 
-  /** Returns a value whose payload is unreadable with the payload of its copy, or null if there is no copy. */
+  /**
+   * Replaces an unreadable payload with one built from `copy`, which was read with ordinary commands. Returns null if
+   * the key could not be copied that way or no longer exists.
+   */
   private rebuilt(db: number, key: string, value: Value, error: Unreadable, copy: CommandCopy): Value | null {
     const { type, commands } = copy;
     const foreignType = foreignTypeOf(value.payload);
@@ -126,8 +136,9 @@ export class KeyValues {
   }
 
   /**
-   * Returns the keys of a part of `split` that differ. With `isStrict` it also returns those that only might: keys that
-   * are about to expire, and streams, whose delivery counts and producers are not compared.
+   * Returns the keys that differ between the servers. `batch` must come from `split`. With `isStrict`, also returns
+   * keys that might differ: keys that are about to expire, and streams with different payloads, because their delivery
+   * counts and producers are not compared.
    */
   async differing(batch: KeyBatch, isStrict = false): Promise<string[]> {
     const [originals, copies] = await Promise.all([this.atSource(batch), read(this.target, batch)]);
@@ -151,7 +162,7 @@ export class KeyValues {
     );
     const fingerprints = (await this.fingerprints.of(requests)).values();
     for (const { key, values } of unsure) {
-      // A key that is absent has no content, and neither has a hash whose fields have all expired.
+      // An absent key and a hash whose fields have all expired both yield no content, so they compare as equal.
       const contents = values.flatMap((value) => {
         const fingerprint = fingerprints.next().value as Fingerprint;
         if (typeof fingerprint === 'string') return `${expiryOf(value)} ${fingerprint}`;
@@ -165,14 +176,17 @@ export class KeyValues {
     return batch.keys.filter((key) => different.has(key));
   }
 
-  /** Returns the keys of a batch of the target that the source does not have. */
+  /** Given a batch of the target's keys, returns the keys that do not exist on the source. */
   async absentAtSource({ db, keys }: KeyBatch): Promise<string[]> {
     await this.source.select(db);
     const counts = await this.source.askAll(keys.map((key) => ['EXISTS', key]));
     return keys.filter((_, i) => counts[i].text === '0');
   }
 
-  /** Gives the target the source's values of the keys of a part of `split`. Only those that `isWanted` are copied. */
+  /**
+   * Copies keys from the source to the target with RESTORE, and deletes keys that the source lacks. `batch` must come
+   * from `split`. Values for which `isWanted` returns false are skipped.
+   */
   async copy(batch: KeyBatch, isWanted: (value: Value | null) => boolean = () => true): Promise<void> {
     const { target } = this;
     const { db, keys } = batch;
@@ -185,7 +199,8 @@ export class KeyValues {
     for (const [i, reply] of (await target.tryWrites(commands)).entries()) {
       if (reply.kind !== 'error') continue;
       const [name, key] = commands[i];
-      // A server may refuse a hash whose fields have all expired on the way. Then nothing is missing.
+      // A server may reject a hash whose fields have all expired in transit. That is harmless, so fail only if the key
+      // really differs.
       if ((await this.differing({ db, keys: [key] })).length === 0) continue;
       throw target.refusal(`${name} of ${quoteWord(key)}`, reply);
     }
@@ -221,7 +236,7 @@ async function read(peer: Peer, { db, keys }: KeyBatch): Promise<(Value | null)[
   });
 }
 
-/** Adds the key to the error of a payload. */
+/** Runs `work`, and converts a PayloadError to a MigrateError that names the key. */
 function named<T>(db: number, key: string, work: () => T): T {
   try {
     return work();

@@ -1,4 +1,4 @@
-/** The command line of `skein migrate`. Its errors never repeat an argument, because that may have a password. */
+/** The command line of `skein migrate`. Error messages never quote an argument, because it may contain a password. */
 import { parseArgs } from 'node:util';
 import { toByteString } from '../../config/settings-words.ts';
 import { OTHER_STATE } from '../check/other-state.ts';
@@ -57,7 +57,7 @@ export interface MigrateOptions {
   readonly acceptsLosses: boolean;
   /** The names of kinds in OTHER_STATE. */
   readonly acceptedMissing: readonly string[];
-  /** Byte strings, or null without the option. */
+  /** The index aliases from --aliases as byte strings, or null if the option was not given. */
   readonly aliases: readonly string[] | null;
   readonly method: Method | null;
   readonly sourceAddress: { host: string; port: number } | null;
@@ -126,14 +126,14 @@ function parseWords(args: readonly string[]) {
 }
 
 function endpointOf(option: string, url = 'redis://', password = '', tls: Address['tls']): Endpoint {
-  // Otherwise a part of the password could be taken for the host, and be shown.
+  // Validate strictly, because otherwise part of a password could be parsed as the host name and then be printed.
   if (!/^rediss?:\/\/([^@/]*@)?(\[[\da-f:.]+\]|[\w.-]*)(:\d{1,5})?(\/0?)?$/i.test(url))
     throw new UsageError(
       `--${option} takes redis://[[user:]password@]host[:port]. It names no database, because all are moved. ` +
         'In a password, write %40 for @ and %2F for /.',
     );
   const { isTls, db: _, ...named } = parseServerUri(url);
-  // With the password in the environment, a single word before the host is the user.
+  // If the password comes from the environment, `redis://name@host` specifies a user name instead of a password.
   const namesUser = password !== '' && /^\w+:\/\/[^:@]+@/.test(url);
   const login = namesUser ? { user: named.password!, password: toByteString(password) } : {};
   return {

@@ -1,4 +1,6 @@
-/** What `skein migrate` shows and asks. The report goes to standard output, progress only to a terminal. */
+/**
+ * The output and prompts of `skein migrate`. The report goes to standard output; progress is shown only on a terminal.
+ */
 import { createInterface } from 'node:readline/promises';
 import { showProgress } from '../tune/tune-screen.ts';
 
@@ -10,7 +12,7 @@ export function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** Resolves when the process may exit. A pipe takes a long list of keys only bit by bit. */
+/** Resolves when standard output is flushed and the process may exit. A pipe accepts long output only gradually. */
 export function flushed(): Promise<unknown> {
   return new Promise((resolve) => process.stdout.write('', resolve));
 }
@@ -28,7 +30,7 @@ export function showBar(title: string, done: number, total: number, unit: string
   showProgress(`${title} ${total > 0 ? bar : ''}${counted(done, unit)}`);
 }
 
-/** Asks a question on a terminal. Returns false elsewhere, and at the end of the input. */
+/** Asks a yes/no question. Returns false if there is no terminal, or at the end of input. */
 export async function isConfirmed(question: string): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stdout.isTTY) return false;
   const lines = createInterface({ input: process.stdin, output: process.stdout });

@@ -1,5 +1,6 @@
 /**
- * The keys and other items that cannot move, or not completely. The operator must allow each kind, and gets their list.
+ * Tracks the keys and other items that cannot be migrated, or only partially. The operator must allow each kind of
+ * omission with an option, and gets a list of the affected items.
  */
 import { quoteWord } from '../../config/settings-words.ts';
 import { countedItems, type StateKind } from '../check/other-state.ts';
@@ -16,19 +17,19 @@ export function keyName(db: number, key: string): string {
   return `${quoteWord(key)} in database ${db}`;
 }
 
-/** Returns the first names as a part of a sentence. */
+/** Joins the first EXAMPLES names with commas, followed by `...` if there are more. */
 export function examples(names: Iterable<string>): string {
   const first = [...names].slice(0, EXAMPLES + 1);
   return first.length > EXAMPLES ? `${first.slice(0, EXAMPLES).join(', ')}, ...` : first.join(', ');
 }
 
-/** Collects them during a run, each key once. It only reports: the caller must ask for `obstacles`. */
+/** Collects the omissions of a run, each key once. It never aborts the run: the caller must check `obstacles`. */
 export class Omissions {
-  /** Keys of types that Skein does not have: the line of the report for each name. */
+  /** Keys of types that Skein does not support. Maps each key's display name to its line in the report. */
   private readonly unknown = new Map<string, string>();
   /** Keys with field or member expiry times, idempotent producers or nacked entries that the target cannot hold. */
   private readonly lossy = new Set<string>();
-  /** How many of each kind have been listed. */
+  /** The number of entries of `unknown` and `lossy` that `list` has already printed. */
   private listed = { unknown: 0, lossy: 0 };
   /** The functions, indexes and users that the target lacked in the latest comparison, by kind. */
   private readonly missing = new Map<StateKind, { sentence: string; names: readonly string[] }>();
@@ -48,7 +49,10 @@ export class Omissions {
     this.lossy.add(keyName(db, key));
   }
 
-  /** Notes all items of a kind that the target lacks, or has in another form. */
+  /**
+   * Records the items of a kind that are missing or different at the target. Replaces the previous record for that
+   * kind.
+   */
   recordMissing(kind: StateKind, names: readonly string[]): void {
     const quoted = names.map(quoteWord);
     const sentence = `The target would lack, or differ in, ${countedItems(kind, names.length)} of the source: ${examples(quoted)}.`;
@@ -56,14 +60,14 @@ export class Omissions {
     else this.missing.set(kind, { sentence, names: quoted.map((name) => `${kind.title[0]} ${name}`) });
   }
 
-  /** Notes what cannot move of a kind, as texts that name the items and say why. */
+  /** Records the items of a kind that cannot be migrated. Each of `problems` names an item and gives the reason. */
   recordProblems(kind: StateKind, problems: readonly string[]): void {
     const sentence = `Of the ${kind.title[1]} of the source, the target would lack: ${examples(problems)}.`;
     if (problems.length === 0) this.missing.delete(kind);
     else this.missing.set(kind, { sentence, names: problems });
   }
 
-  /** Notes that a server does not show the items of a kind, so that any of them may be missing. */
+  /** Records that a server does not allow listing the items of a kind, so any of them may be missing. */
   recordHidden(kind: StateKind, role: 'source' | 'target'): void {
     const names = [`any ${kind.title[1]}: the ${role} does not show them`];
     this.missing.set(kind, { sentence: `The ${role} does not show its ${kind.title[1]}.`, names });
@@ -86,7 +90,7 @@ export class Omissions {
     for (const item of items) this.listedItems.add(item);
   }
 
-  /** Returns a sentence for each kind that the operator has not allowed. */
+  /** Returns a message for each kind of omission that has occurred and that the operator has not allowed. */
   obstacles(): string[] {
     const { unknown, lossy, options } = this;
     const obstacles: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Looks into DUMP payloads, with the reader and writer of the server. Two servers write different bytes for one value,
- * because encodings, compression and the order of elements differ.
+ * Decodes DUMP payloads with the server's own RDB reader and writer. Payloads cannot simply be compared byte by byte,
+ * because encodings, compression and element order differ between servers.
  */
 import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
 import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../engine/dispatch/record-applier.ts';
@@ -25,14 +25,16 @@ import type { Words } from './peer.ts';
 
 const KEY = Buffer.from('k');
 const BLOCKS_PER_STEP = 4096;
-/** Forms that may have what a dialect lacks. */
+/** The RDB types that can contain data that some dialects cannot represent. */
 const RICH_FORMS: readonly number[] = [RDB_TYPE.hashWithExpiries, RDB_TYPE.hashOfValkey, RDB_TYPE.streamListpacks5];
-/** Sets whose members have expiry times: those of Redis 8.12, and that of Valkey's RDB version 82. */
+/**
+ * The RDB types of sets whose members have expiry times: 34 and 35 in Redis 8.12, and 24 in Valkey's RDB version 82.
+ */
 const TIMED_SET_FORMS: readonly number[] = [34, 35, VALKEY_FORM + 24];
 
-/** A payload is damaged, of an unknown form, or too large for this machine. */
+/** A payload is damaged, has an unknown RDB type or encoding, or is too large for this machine. */
 export class PayloadError extends Error {
-  /** The type of a value that may be sound, but has something which Skein lacks. */
+  /** The name of the data type, if the value may be valid but uses a feature that Skein does not support. */
   foreignType: string | null = null;
 }
 
@@ -47,7 +49,9 @@ export function formOf(payload: string): number {
   return rdbTypeOf(payload.charCodeAt(0), isValkeyVersion(versionOf(payload)));
 }
 
-/** Returns true if Skein has a reader for the payload's RDB_TYPE and module id. The rest is not looked at. */
+/**
+ * Returns true if Skein has a reader for the payload's RDB type and module ID. The rest of the payload is not examined.
+ */
 export function hasKnownForm(payload: string): boolean {
   const form = formOf(payload);
   return form === RDB_TYPE.string || isKnownRdbType(form, readerOf(Buffer.from(payload.slice(0, 32), 'latin1')));
@@ -58,12 +62,12 @@ export function isTimedSet(payload: string): boolean {
   return TIMED_SET_FORMS.includes(formOf(payload));
 }
 
-/** Returns true if two payloads differ at most in the version of their writer. */
+/** Returns true if two payloads are identical apart from their trailer (RDB version and checksum). */
 export function hasSameBytes(one: string, other: string): boolean {
   return formOf(one) === formOf(other) && one.slice(0, -PAYLOAD_TAIL_BYTES) === other.slice(0, -PAYLOAD_TAIL_BYTES);
 }
 
-/** Returns the name of the payload's type if Skein does not have it, or else null. */
+/** Returns the name of the payload's data type if Skein does not support that type, otherwise null. */
 export function foreignTypeOf(payload: string): string | null {
   const form = formOf(payload);
   if (form !== RDB_TYPE.moduleValue && form !== RDB_TYPE.array) return null;
@@ -75,7 +79,7 @@ function readerOf(payload: Buffer): RdbReader {
   return new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
 }
 
-/** Holds one value at a time. All methods throw PayloadError. */
+/** Loads one value at a time into a private keyspace. All methods throw PayloadError. */
 export class PayloadInspector {
   private readonly data = new OfflineData({ shards: 1 }, 1);
   private readonly ks: Keyspace = this.data.access.spaces[0];
@@ -88,7 +92,7 @@ export class PayloadInspector {
     return RICH_FORMS.includes(formOf(payload)) && this.withValue(payload, (h) => isLossyIn(this.ks, h, dialect));
   }
 
-  /** Returns a payload of Skein in the form that a server of this dialect reads. */
+  /** Converts a Skein payload to the RDB type that a server of this dialect can read. */
   convert(payload: string, dialect: Dialect): string {
     if (!RICH_FORMS.includes(formOf(payload))) return payload;
     return this.withValue(payload, (h) => {
@@ -123,8 +127,8 @@ export class PayloadInspector {
   }
 
   /**
-   * Returns a text that is the same for equal values, or null for a hash whose fields have all expired by the unix ms
-   * `nowMs`. With `isPlain` it leaves out what some dialects lack.
+   * Returns a digest that is equal for equal values, regardless of encoding. Returns null for a hash whose fields have
+   * all expired at `nowMs` (Unix ms). With `isPlain`, ignores data that some dialects cannot represent.
    */
   fingerprint(payload: string, nowMs: number, isPlain: boolean): string | null {
     return this.withValue(payload, (h) => {
@@ -142,8 +146,8 @@ export class PayloadInspector {
   }
 
   /**
-   * Adds the fields that live at `nowMs` with their expiry times, or with null all fields without them. Returns their
-   * number.
+   * Adds a hash's fields to the digest, and returns how many were added. Adds the fields that are unexpired at `nowMs`,
+   * with their expiry times; if `nowMs` is null, adds all fields without expiry times.
    */
   private addFields(digest: Buffer, h: number, nowMs: number | null): number {
     const { hashes } = this.ks.values;
@@ -162,8 +166,8 @@ export class PayloadInspector {
   }
 
   /**
-   * Adds the last id, the groups and their pending entries. Redis does not replicate all delivery counts and idle
-   * consumers, so they are left out.
+   * Adds a stream's last ID, consumer groups and pending entries to the digest. Delivery counts and idle consumers are
+   * excluded, because Redis does not replicate all of them.
    */
   private addGroups(digest: Buffer, root: number, withOwners: boolean): void {
     const { streams } = this.ks.values;

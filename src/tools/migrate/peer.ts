@@ -13,7 +13,7 @@ const LOADING_POLL_MS = 100;
 
 export type Words = readonly string[];
 
-/** The move cannot go on. The message is for the operator, and has no password. */
+/** The migration cannot continue. The message is meant for the operator, and contains no password. */
 export class MigrateError extends Error {}
 
 /** Some keys of one database. */
@@ -22,13 +22,13 @@ export interface KeyBatch {
   readonly keys: readonly string[];
 }
 
-/** Get it by `open`. Its errors are MigrateErrors, from which the secrets are removed. */
+/** Create it with `open`. Its methods throw MigrateError, with the secrets redacted from the message. */
 export class Peer {
   readonly role: 'source' | 'target';
   readonly endpoint: Endpoint;
-  /** The reply to INFO when the connection was made. */
+  /** The INFO fields at the time of connecting. */
   facts: InfoFields = new Map();
-  /** What the server can read. */
+  /** The RDB dialect that the server can read. */
   dialect: Dialect = DIALECTS['redis-7'];
   /** True while the server is a replica that refuses the writes of clients. */
   isReadOnly = false;
@@ -44,8 +44,8 @@ export class Peer {
   }
 
   /**
-   * Connects and logs in. In a Raft group it goes on to the leader. `secrets` are removed from errors. Throws
-   * MigrateError, like all methods.
+   * Connects and authenticates. If the server is a Raft follower, connects to its leader instead. `secrets` are
+   * redacted from error messages. Throws MigrateError, like all methods.
    */
   static async open(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
     const first = await Peer.connect(role, endpoint, secrets);
@@ -65,7 +65,8 @@ export class Peer {
     });
     const peer = new Peer(role, endpoint, link, secrets);
     if (password !== '') await peer.ask('AUTH', ...(user === '' ? [] : [user]), password);
-    // Otherwise all keys would count as recently used, and eviction would choose badly. Redis 7.0 lacks the command.
+    // Without NO-TOUCH, reading would mark all keys as recently used and distort eviction. Errors are ignored, because
+    // Redis 7.0 lacks the command.
     await peer.tryAsk('CLIENT', 'NO-TOUCH', 'ON');
     const { text } = await peer.ask('INFO');
     peer.facts = new Map([...infoFields(text), ...(text.includes('skein_version') ? await peer.info('raft') : [])]);
@@ -91,8 +92,8 @@ export class Peer {
   }
 
   /**
-   * Sends the commands in one write, and returns their replies, also errors. They are repeated while the server loads
-   * its data.
+   * Sends the commands as one pipeline and returns their replies, including error replies. Retries the whole pipeline
+   * while the server replies with LOADING.
    */
   async tryAll(commands: readonly Words[]): Promise<Reply[]> {
     for (;;) {
@@ -114,8 +115,8 @@ export class Peer {
   }
 
   /**
-   * Works like `tryAll`, also at a server that `isReadOnly`. That is lifted and restored in the same write, so only a
-   * kill in the middle of a long write leaves it lifted.
+   * Like `tryAll`, but also works if `isReadOnly` is set: replica-read-only is disabled and re-enabled within the same
+   * pipeline. It stays disabled only if this process is killed in the middle of a long write.
    */
   async tryWrites(commands: readonly Words[]): Promise<Reply[]> {
     if (!this.isReadOnly || commands.length === 0) return this.tryAll(commands);
@@ -146,7 +147,10 @@ export class Peer {
     return (await this.askAll([words]))[0];
   }
 
-  /** Returns null for an error reply. It is for commands that cloud providers and ACL rules often forbid. */
+  /**
+   * Runs one command, and returns null for an error reply. Use it for commands that cloud providers and ACL rules often
+   * forbid.
+   */
   async tryAsk(...words: Words): Promise<Reply | null> {
     const [reply] = await this.tryAll([words]);
     return reply.kind === 'error' ? null : reply;
@@ -157,7 +161,10 @@ export class Peer {
     return new MigrateError(`The ${this.role} has refused ${what}: ${this.censored(reply.text)}`);
   }
 
-  /** Servers repeat arguments in their errors, those of unknown commands in a shortened form. */
+  /**
+   * Removes secrets from an error message. Servers echo arguments in errors; for unknown commands they are truncated
+   * and would not match a secret, so that part is removed entirely.
+   */
   private censored(text: string): string {
     const withoutArguments = text.replace(/, with args beginning with.*/s, '');
     return this.secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), withoutArguments);
@@ -167,7 +174,7 @@ export class Peer {
     return infoFields((await this.ask('INFO', section)).text);
   }
 
-  /** Returns the value of a setting, or null if the server does not have it or does not tell. */
+  /** Returns the value of a setting, or null if the server lacks the setting or rejects CONFIG GET. */
   async setting(name: string): Promise<string | null> {
     return (await this.tryAsk('CONFIG', 'GET', name))?.items[1]?.text ?? null;
   }
@@ -188,8 +195,8 @@ export class Peer {
   }
 
   /**
-   * Yields all keys that exist from its beginning to its end, some perhaps twice. It shows its progress under `title`.
-   * `options` are further words for SCAN.
+   * Scans all databases. Yields every key that exists for the whole duration of the scan, possibly more than once.
+   * Shows a progress bar labelled `title`. `options` are additional SCAN arguments.
    */
   async *scan(title: string, ...options: string[]): AsyncGenerator<KeyBatch> {
     const total = await this.keyCount();

@@ -1,4 +1,7 @@
-/** Finds out whether the target can be a replica of the source, and what that needs. It changes nothing. */
+/**
+ * Determines whether the target can replicate from the source, and which settings that requires. It modifies neither
+ * server.
+ */
 import type { MigrateOptions } from './migrate-options.ts';
 import type { Peer } from './peer.ts';
 
@@ -6,9 +9,9 @@ export interface ReplicaPlan {
   /** The address at which the target reaches the source. */
   readonly host: string;
   readonly port: number;
-  /** True if the target follows the source already. */
+  /** True if the target is already a replica of the source. */
   readonly resumes: boolean;
-  /** The settings that the target needs while it follows, and their values after the hand-over. */
+  /** The settings that the target needs while it replicates, and the values to restore after the handover. */
   readonly targetSettings: readonly { name: string; value: string; afterwards: string }[];
 }
 
@@ -22,7 +25,7 @@ export async function sourceAddress(
 ): Promise<{ host: string; port: number }> {
   const { host, port } = options.sourceAddress ?? source.endpoint;
   if (options.sourceAddress !== null || !isLoopback(host) || isLoopback(target.endpoint.host)) return { host, port };
-  // The source is on this machine, and the target knows under which address it sees that.
+  // The source is on this machine and the target is remote, so use this machine's address as the target sees it.
   const own = /\baddr=\[?(\S+?)\]?:\d+ /.exec((await target.tryAsk('CLIENT', 'INFO'))?.text ?? '');
   return { host: own?.[1] ?? host, port };
 }
@@ -39,10 +42,10 @@ export async function hasForeignIndexes(peer: Peer): Promise<boolean> {
   return !peer.isSkein && Number((await peer.tryAsk('FT._LIST'))?.items.length) > 0;
 }
 
-/** Returns the plan, or why there is none. */
+/** Returns the plan, or the reason why replication is not possible. */
 export async function planReplica(source: Peer, target: Peer, options: MigrateOptions): Promise<ReplicaPlan | string> {
   if (source.isRaft || target.isRaft) return 'this program does not replicate from or to a Raft group';
-  // Both questions are invalid on purpose. Their errors tell whether the command is allowed, and nothing happens.
+  // Both commands are deliberately invalid, so they have no effect. Their errors reveal whether the command is allowed.
   const [psync] = await source.tryAll([['PSYNC', '?', '-1', 'FAILOVER']]);
   if (!psync.text.includes('PSYNC FAILOVER')) return 'the source forbids PSYNC';
   const [replicaOf] = await target.tryAll([['REPLICAOF', 'host', 'no-port']]);
@@ -53,7 +56,8 @@ export async function planReplica(source: Peer, target: Peer, options: MigrateOp
   const dialect = source.isSkein && !target.isSkein ? await source.setting('repl-dialect') : null;
   if (![null, 'auto', target.dialect.name].includes(dialect))
     return `the source has repl-dialect ${dialect}, and the target needs ${target.dialect.name}`;
-  // This program writes them into the target, and a replica passes on only what its master sends.
+  // This tool writes the indexes directly to the target, but a replica propagates only what it receives from its
+  // master.
   if (Number(target.facts.get('connected_slaves')) > 0 && (await hasForeignIndexes(source)))
     return 'the replicas of the target would not get the indexes';
   const address = await sourceAddress(source, target, options);
@@ -78,7 +82,7 @@ async function settingsOfTarget(
   for (const { name, value, usual } of wanted) {
     const present = await target.setting(name);
     if (present === null && value !== usual) return `the target forbids CONFIG, so it cannot get ${name}`;
-    // What an earlier run has replaced is not known any more.
+    // When resuming, the value that the earlier run overwrote is unknown, so the default is restored.
     const afterwards = resumes ? usual : (present ?? usual);
     if ((present ?? usual) !== value || afterwards !== value) settings.push({ name, value, afterwards });
   }

@@ -1,7 +1,7 @@
 /**
- * Moves the data by making the target a replica of the source. The servers do the work, so it goes on if this program
- * ends, and the next run takes it up. All keys are compared while clients write. Only those that differed then are
- * compared again during the pause.
+ * Migrates the data by making the target a replica of the source. Replication continues if this tool exits, and the
+ * next run resumes it. All keys are compared while clients still write; only the keys that differed then are compared
+ * again during the write pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
@@ -19,9 +19,9 @@ import { callsByCommand } from './write-pause.ts';
 const POLL_MS = 20;
 /** How long the target may be without a link to the source, or without progress. */
 const STALL_MS = 30_000;
-/** Each attempt costs the source a snapshot. */
+/** The maximum number of full syncs before giving up. Each one makes the source write a snapshot. */
 const MAX_FULL_SYNCS = 3;
-/** More differences are not caused by writes on their way. */
+/** The maximum number of differing keys. A larger number cannot be explained by writes in flight. */
 const MAX_SUSPECTS = 1_000_000;
 
 /** The target cannot load the source's snapshot, or cannot apply one of its commands. */
@@ -35,7 +35,7 @@ export class ReplicaTransfer implements Transfer {
   private readonly plan: ReplicaPlan;
   /** The keys that were different when they were last compared. */
   private suspects: KeyBatch[] = [];
-  /** How often the source had run VADD when the comparison began. */
+  /** The source's VADD call count when the comparison began. */
   private comparedAdds = 0;
   private refuseEvictions = async (): Promise<void> => {};
 
@@ -75,7 +75,10 @@ export class ReplicaTransfer implements Transfer {
     return [...(await callsByCommand(this.values.source))].find(([name]) => name.toLowerCase() === 'vadd')?.[1] ?? 0;
   }
 
-  /** Redis 8.8.0 sends no replica a VADD that replaces a vector. So after any VADD, each set may have missed one. */
+  /**
+   * Marks all vector sets for another comparison if the source has run any VADD since the comparison began. Redis 8.8.0
+   * does not replicate a VADD that replaces a vector, so any set may have missed an update.
+   */
   private async suspectVectorSets(): Promise<void> {
     if ((await this.vectorAdds()) === this.comparedAdds) return;
     for await (const batch of this.values.source.scan('Finding vector sets', 'TYPE', 'vectorset'))
@@ -83,12 +86,13 @@ export class ReplicaTransfer implements Transfer {
   }
 
   /**
-   * A command of a module does not give the same bytes in Skein: the digits of JSON, the rounding of vectors and the
-   * bits of a new Bloom filter differ. So those that were written during the copy are taken from the source again.
+   * Copies the differing module values from the source again. A replicated module command does not produce the same
+   * bytes in Skein: JSON number formatting, vector quantization and the bits of a new Bloom filter differ.
    */
   private async copyModuleValues(): Promise<void> {
     const { values } = this;
-    // A replica passes on only what its master sends.
+    // The target's own replicas would miss these writes, because a replica propagates only what it receives from its
+    // master.
     if (Number((await values.target.info('replication')).get('connected_slaves')) > 0)
       throw new MigrateError(
         `The target differs from the source in ${differenceText(this.suspects)}, and its replicas would miss a new copy. Use --method scan.`,
@@ -99,7 +103,10 @@ export class ReplicaTransfer implements Transfer {
     await this.compareSuspects();
   }
 
-  /** A replica ignores maxmemory. As a master it would at once evict what is too much, or refuse writes. */
+  /**
+   * Throws if the target is above maxmemory. A replica ignores maxmemory, but after promotion it would immediately
+   * evict keys or reject writes.
+   */
   private async refuseFullTarget(): Promise<void> {
     const memory = await this.values.target.info('memory');
     const [used, exempt, max] = ['used_memory', 'mem_not_counted_for_evict', 'maxmemory'].map((name) =>
@@ -122,25 +129,25 @@ export class ReplicaTransfer implements Transfer {
     for (const { name, value } of targetSettings) await target.ask('CONFIG', 'SET', name, value);
     const syncsBefore = await this.fullSyncs();
     const follow = ['REPLICAOF', host, String(port)];
-    // A promotion gives the target a new history. With that of an earlier move it could continue, and keep the keys
-    // that were left out then.
+    // Promote the target once, which gives it a new replication ID and forces a full sync. With the ID of an earlier
+    // migration, a partial resync could succeed and keep the keys that were omitted then.
     await target.askAll(resumes ? [] : [follow, ['REPLICAOF', 'NO', 'ONE'], follow]);
-    // The target may be the source of an earlier move, which has left it paused. As a replica it refuses the writes
-    // that have waited.
+    // The target may still be paused from an earlier migration in which it was the source. It is a replica now, so it
+    // rejects the writes that were waiting.
     await target.tryAsk('CLIENT', 'UNPAUSE');
     try {
       await this.awaitLink(syncsBefore);
     } catch (error) {
-      // Otherwise the target would go on asking the source for snapshots. If that fails too, the first error is the one
-      // that explains.
+      // Stop replication, so that the target does not keep requesting snapshots from the source. If that also fails,
+      // still throw the first error, which explains the cause.
       await this.release().catch((second: Error) => say(`The target may still be a replica. ${second.message}`));
       throw error;
     }
   }
 
   /**
-   * A stream has one dialect for all replicas. If it is poorer than the target's, the comparison finds what is missing,
-   * and this says why.
+   * Warns if the source's replication stream, which uses one dialect for all replicas, is not in the target's dialect.
+   * The comparison detects any resulting data loss, and this warning explains it.
    */
   private async recordDialect(): Promise<void> {
     const { source, target } = this.values;
@@ -203,7 +210,10 @@ export class ReplicaTransfer implements Transfer {
     }
   }
 
-  /** Returns the number of keys. */
+  /**
+   * Compares all keys in both directions, and adds those that differ to `suspects`. Returns the number of source keys
+   * compared.
+   */
   private async compareAll(): Promise<number> {
     const { values } = this;
     let [keys, suspects] = [0, 0];

@@ -87,7 +87,8 @@ function exportData(options: ExportOptions): void {
   const { keys } = data.saveRdb(file, { first: 0, end: data.access.spaces.length }, dialect);
   omissions.list();
   say(`Wrote ${counted(keys, 'keys')} from ${path} into ${file}, for ${dialect.name}.`);
-  // A snapshot is replaced as a whole, so it can be read while its server runs.
+  // An RDB file is replaced atomically, so it can be exported while its server runs. It may be outdated, so report its
+  // time.
   if (kind === 'snapshot')
     say(`This is the snapshot of ${statSync(path).mtime.toISOString()}. Later writes are not in it.`);
   if (kind === 'raft')

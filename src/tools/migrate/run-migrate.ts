@@ -1,6 +1,6 @@
 /**
- * `skein migrate`: looks, copies, compares, and hands over. README.md has the order of the steps, and why a kill at any
- * of them loses nothing.
+ * `skein migrate`: checks the servers, copies the data, compares it, and hands over. README.md describes the order of
+ * the steps, and why killing the tool at any step loses no data.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { UsageError } from '../cli/option-values.ts';
@@ -64,7 +64,7 @@ async function migrate(options: MigrateOptions): Promise<void> {
   else say(transfer.interim);
 }
 
-/** Ends the look at the servers. Throws if anything stands in the way. */
+/** Completes the preflight checks and chooses the transfer method. Throws if there is any obstacle. */
 async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promise<Transfer> {
   const { source, target } = values;
   const resumes = isFollowing(target, await sourceAddress(source, target, options));
@@ -88,7 +88,7 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   return typeof plan === 'string' ? new ScanTransfer(values, options.replaces) : new ReplicaTransfer(values, plan);
 }
 
-/** Returns the plan for the method replica, or the reason for the method scan. */
+/** Returns the plan for the replica method, or the reason for using the scan method. */
 async function choosePlan(values: KeyValues, options: MigrateOptions): Promise<ReplicaPlan | string> {
   if (options.method === 'scan') return 'you have chosen it';
   if (values.unknownEncoding === null) return planReplica(values.source, values.target, options);
@@ -96,8 +96,9 @@ async function choosePlan(values: KeyValues, options: MigrateOptions): Promise<R
 }
 
 /**
- * Prepares the transfer and returns it. A snapshot or the replication stream can have opcodes and commands that no DUMP
- * shows. If the target cannot apply them, the method scan takes over, unless the operator has chosen the method.
+ * Prepares the transfer and returns it. A snapshot or the replication stream can contain opcodes and commands that the
+ * DUMP-based checks cannot detect. If the target cannot apply them, falls back to the scan method, unless the operator
+ * specified --method.
  */
 async function prepared(transfer: Transfer, values: KeyValues, { method }: MigrateOptions): Promise<Transfer> {
   try {
@@ -125,7 +126,10 @@ function refuseNewOmissions({ omissions }: KeyValues): void {
   if (obstacles.length > 0) throw new MigrateError(obstacles.join('\n'));
 }
 
-/** Asks whether to hand over. The answer may take hours, and the setting timeout closes idle connections. */
+/**
+ * Asks whether to hand over, and pings both servers while waiting. The answer may take hours, and the `timeout` setting
+ * closes idle connections.
+ */
 async function isConfirmedAwake({ source, target }: KeyValues): Promise<boolean> {
   const answer = isConfirmed('Pause the writes at the source and hand over now?');
   for (;;) {
@@ -142,7 +146,7 @@ async function handOver(transfer: Transfer, values: KeyValues, { pauses }: Migra
   try {
     await writes.begin();
     await transfer.complete().catch(async (error: unknown) => {
-      // A write explains a difference better than the difference itself.
+      // If the source accepted a write, report that instead, because it is the cause of the difference.
       await writes.verify();
       throw error;
     });

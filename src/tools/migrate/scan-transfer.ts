@@ -1,6 +1,7 @@
 /**
- * Moves the data by SCAN, DUMP and RESTORE, which cloud providers and Raft groups allow. Nothing tells it what changes
- * meanwhile. So it copies all keys once, and during the pause compares them all and copies again those that differ.
+ * Migrates the data with SCAN, DUMP and RESTORE, which cloud providers and Raft groups allow. This method cannot track
+ * concurrent changes. It therefore copies all keys once, then compares all of them during the write pause and copies
+ * the differing keys again.
  */
 import type { KeyValues } from './key-values.ts';
 import { counted, say } from './migrate-screen.ts';
@@ -22,7 +23,7 @@ export class ScanTransfer implements Transfer {
 
   async prepare(): Promise<void> {
     const { source, target } = this.values;
-    // The target may be the source of an earlier move, which has left it paused.
+    // The target may still be paused from an earlier migration in which it was the source.
     await target.tryAsk('CLIENT', 'UNPAUSE');
     if (this.replaces) await target.ask('FLUSHALL', 'ASYNC');
     await copyState(this.values);

@@ -1,4 +1,7 @@
-/** Looks at both servers before anything changes: what stands in the way, and what the operator must move by hand. */
+/**
+ * The preflight checks, run before anything is modified. They find obstacles, and things that the operator must migrate
+ * manually.
+ */
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
 import { MODULES } from '../../engine/stats/modules.ts';
 import { FEATURES } from '../../features/list.ts';
@@ -15,14 +18,14 @@ import { heldState } from './state-transfer.ts';
 import { callsByCommand, seemsHandedOver } from './write-pause.ts';
 
 const OLDEST_VERSION = 7;
-/** The settings by which clients, or the operator after a crash, would notice the move. None of them is a secret. */
+/** Settings whose differences would affect clients, or durability after a crash. None of them contains a secret. */
 const COMPARED_SETTINGS = [
   ...['appendonly', 'appendfsync', 'save', 'maxmemory', 'maxmemory-policy', 'databases', 'notify-keyspace-events'],
   ...['timeout', 'maxclients', 'proto-max-bulk-len', 'busy-reply-threshold', 'min-replicas-to-write'],
 ];
-/** Only Skein has these. */
+/** Settings that exist only in Skein. */
 const OWN_SETTINGS = ['durability-rule', 'memory-rule', 'history-rule'];
-/** These change the answers to queries. A server without the module lacks them. */
+/** Module settings that affect command results. A server without the module lacks them. */
 const MODULE_SETTINGS = [
   'search-default-dialect',
   'search-default-scorer',
@@ -48,7 +51,7 @@ export async function clockLeadMs(peer: Peer): Promise<number> {
   return seconds * 1000 + micros / 1000 - Date.now();
 }
 
-/** Returns why these servers cannot be the ends of any move. */
+/** Returns the reasons why no migration between these two servers is possible, whatever the method. */
 export async function unfitServers(source: Peer, target: Peer): Promise<string[]> {
   const obstacles: string[] = [];
   if (!source.isSkein && !target.isSkein) obstacles.push('Neither server is Skein.');
@@ -74,7 +77,10 @@ export async function unfitServers(source: Peer, target: Peer): Promise<string[]
   return obstacles;
 }
 
-/** Returns why the target cannot take the data. `resumes` is true if it is a replica of the source already. */
+/**
+ * Returns the reasons why the target cannot receive the data. `resumes` is true if it is already a replica of the
+ * source.
+ */
 export async function unfitTarget(
   source: Peer,
   target: Peer,
@@ -111,8 +117,9 @@ export async function unfitTarget(
 }
 
 /**
- * Finds the keys that cannot move completely, and notes them as omissions. The values of another server are decoded
- * with the readers of the move. Returns obstacles if the target lacks one of Skein's types, or refuses the RDB version.
+ * Finds the keys that cannot be migrated completely, and records them as omissions. Values from Redis or Valkey are
+ * decoded with the same code as in the migration itself. Returns obstacles if the target lacks one of Skein's types, or
+ * would reject the source's RDB version.
  */
 export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const { source, target, omissions } = values;
@@ -141,19 +148,19 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
   return obstacles;
 }
 
-/** Returns true if Skein reads a form in which this server writes values with the type's name. */
+/** Returns true if Skein can read the RDB representation that `peer` uses for values of this type. */
 function readsFormOf(peer: Peer, type: DataType): boolean {
   return isFormShared(peer, type) || moduleIdsOf(type).some((id) => moduleName(id) === type.name);
 }
 
-/** Returns false if this server does not know the form in which Skein writes values with the type's name. */
+/** Returns true if `peer` can read the RDB representation that Skein uses for values of this type. */
 function isFormShared(peer: Peer, { name, moduleId }: DataType): boolean {
   return peer.isSkein || moduleId === undefined || moduleName(moduleId) === name;
 }
 
 /**
- * Returns the names of the types of features that a server cannot read. Modules have several names, so it asks for a
- * command.
+ * Returns the names of the feature data types that the target cannot read. A module is detected by one of its commands,
+ * because module names vary.
  */
 async function typesLackingAt(target: Peer): Promise<Set<string>> {
   const lacking = new Set<string>();
@@ -165,7 +172,9 @@ async function typesLackingAt(target: Peer): Promise<Set<string>> {
   return lacking;
 }
 
-/** Returns sentences about what does not move with the data. `skewMs` is the difference between the clocks. */
+/**
+ * Returns notes about what is not migrated with the data. `skewMs` is the difference between the two servers' clocks.
+ */
 export async function notesForOperator(source: Peer, target: Peer, skewMs: number): Promise<string[]> {
   const notes = [...(await moduleNotes(source, target)), ...(await settingNotes(source, target))];
   if (await hasForeignIndexes(source))
@@ -190,12 +199,12 @@ export async function notesForOperator(source: Peer, target: Peer, skewMs: numbe
 async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
   const notes: string[] = [];
   const modules = (await source.tryAsk('MODULE', 'LIST'))?.items.map(({ items }) => items[1].text) ?? [];
-  // Valkey runs its scripts in a module.
+  // Ignore `lua`, the module in which Valkey runs scripts.
   const lacking = modules.filter((name) => name !== 'lua' && !MODULES.some((own) => own.name === name));
   if (lacking.length > 0) notes.push(`Some modules are not built into Skein. The source has: ${lacking.join(', ')}.`);
   const used = [...(await callsByCommand(source)).keys()];
   const specs = (await target.tryAsk('COMMAND', 'INFO', 'ping', ...used))?.items.slice(1);
-  // These come from this program and from the members of a Raft group, not from clients.
+  // Ignore the commands sent by this tool and by Raft members, because applications do not use them.
   const isOwn = (name: string): boolean =>
     ['client|no-touch', 'ft._list', 'ft.aliaslist', 'ft.syndump'].includes(name) || name.startsWith('cluster|raft');
   const missing = used.filter((name, i) => specs?.[i].kind === 'nil' && !isOwn(name));

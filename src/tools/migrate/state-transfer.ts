@@ -1,4 +1,4 @@
-/** Copies and compares what is not a key, by the list in ../check/other-state.ts. */
+/** Copies and compares the state other than keys (functions, indexes, users), as listed in ../check/other-state.ts. */
 import { isDeepStrictEqual } from 'node:util';
 import { quoteWord } from '../../config/settings-words.ts';
 import { countedItems, type Items, OTHER_STATE, type StateKind } from '../check/other-state.ts';
@@ -14,12 +14,15 @@ export interface Ends {
   readonly aliases: readonly string[] | null;
 }
 
-/** A kind that both servers show exactly, and that can be copied. */
+/** A kind of state that can be copied, with its items at the source (`wanted`) and at the target (`present`). */
 interface MovingKind {
   readonly kind: StateKind;
   readonly wanted: Items['commands'];
   readonly present: Items['commands'];
-  /** True if `wanted` was made from what another server says of its items. Its snapshots do not bring them. */
+  /**
+   * True if `wanted` was reconstructed from a Redis or Valkey server's descriptions. That server's snapshots do not
+   * transfer these items.
+   */
   readonly isDescribed: boolean;
   removal(name: string): readonly string[];
 }
@@ -30,7 +33,8 @@ function unmatched(items: Items['commands'], other: Items['commands'] | undefine
 }
 
 /**
- * Reads all kinds at both servers. Returns those that move, and notes as omissions what the target lacks of the others.
+ * Reads every kind of state from both servers, and returns the kinds that can be copied. For the other kinds, records
+ * the items that the target lacks as omissions.
  */
 export async function surveyState({ source, target, omissions, aliases }: Ends): Promise<MovingKind[]> {
   const moving: MovingKind[] = [];
@@ -45,11 +49,13 @@ export async function surveyState({ source, target, omissions, aliases }: Ends):
     } else if (removal && kind.describe && !source.isSkein && to?.isExact) {
       const { commands, problems } = await kind.describe(source, [...from.commands.keys()], to.commands, aliases);
       omissions.recordProblems(kind, problems);
-      // The operator may have given the target a substitute for an item that cannot move.
+      // Leave a target item alone if its source item cannot be migrated, because the operator may have created it as a
+      // substitute.
       const present = new Map([...to.commands].filter(([name]) => commands.has(name) || !from.commands.has(name)));
       moving.push({ kind, removal, wanted: commands, present, isDescribed: true });
     } else if (to === null && from.commands.size > 0) omissions.recordHidden(kind, 'target');
-    // A name alone does not prove that the target has the same item.
+    // If the source reports only names, treat every item as missing, because an equal name does not prove an equal
+    // definition.
     else omissions.recordMissing(kind, unmatched(from.commands, from.isExact ? to?.commands : undefined));
   }
   return moving;
@@ -68,19 +74,19 @@ export async function heldState(peer: Peer): Promise<string[]> {
 }
 
 /**
- * Gives the target the items of the source. Equal ones stay, so their indexes are not built again. A target that
- * `isReplica` gets only those that replication does not bring.
+ * Makes the target's items match the source's. Equal items are kept, so their indexes are not rebuilt. With
+ * `isReplica`, copies only the items that replication does not transfer.
  */
 export async function copyState(ends: Ends, isReplica = false): Promise<void> {
   for (const { wanted, present, removal, isDescribed } of await surveyState(ends)) {
     if (isReplica && !isDescribed) continue;
-    // The removals come first, because an alias or a function may have passed from one item to another.
+    // Delete first, because an alias or a function name may have moved from one item to another.
     await ends.target.writeAll(unmatched(present, wanted).map(removal));
     for (const name of unmatched(wanted, present)) await ends.target.writeAll(wanted.get(name)!);
   }
 }
 
-/** Throws if an item that moves differs. The source must take no writes. */
+/** Throws if any copied item differs between the servers. Writes at the source must be paused. */
 export async function compareState(ends: Ends): Promise<void> {
   for (const { kind, wanted, present } of await surveyState(ends)) {
     const names = new Set([...unmatched(wanted, present), ...unmatched(present, wanted)]);

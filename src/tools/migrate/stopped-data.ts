@@ -1,4 +1,7 @@
-/** Loads the data in the directory of a stopped server as a start does, without changing a file. */
+/**
+ * Loads the data from the directory of a stopped server, as the server does at startup, but without modifying any data
+ * file.
+ */
 import { basename, dirname, join, resolve } from 'node:path';
 import { realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -13,7 +16,7 @@ import { type Replayed, ReplayRefusedError } from '../check/trial-replay.ts';
 
 const DEFAULT_DATABASES = 16;
 
-/** The settings of the server that say where its data is. Null stands for one that the operator has not given. */
+/** The server settings that locate its data. Null means that the operator has not specified the setting. */
 export interface DataSettings {
   readonly dir: string;
   readonly appenddirname: string;
@@ -30,8 +33,8 @@ export interface StoppedData {
 }
 
 /**
- * Returns true if a server with these settings keeps data at the absolute path `file`, also by way of a link to a
- * directory.
+ * Returns true if the absolute path `file` is, or is inside, a data location of a server with these settings. Symbolic
+ * links to directories are resolved.
  */
 export function isDataPath(file: string, { dir, appenddirname, dbfilename }: DataSettings): boolean {
   const real = (path: string): string =>
@@ -40,7 +43,10 @@ export function isDataPath(file: string, { dir, appenddirname, dbfilename }: Dat
   return places.some((place) => `${real(file)}/`.startsWith(`${real(place)}/`));
 }
 
-/** Throws ReplayRefusedError, and the errors of a start. */
+/**
+ * Locks the data directories and loads the data. Throws ReplayRefusedError, and any error that loading can throw at
+ * startup.
+ */
 export function loadStoppedData(settings: DataSettings): StoppedData {
   const { dir } = settings;
   if (realDirectory(dir) === null)
@@ -61,8 +67,8 @@ function keepServersOut(claims: Claims, directory: string): void {
     const errorText = claims.takePath(directory, directory, inUse);
     if (errorText !== null) throw new ReplayRefusedError(errorText);
   } catch (error) {
-    // The data is only read, so it may be on a disk that takes no files. A server that runs there is found before the
-    // lock is written.
+    // Ignore a failure to write the lock file: the data is only read, so the disk may be read-only or full. A running
+    // server is detected before the lock file is written.
     if (!isSystemError(error) || !['EROFS', 'EACCES', 'ENOSPC'].includes(error.code ?? '')) throw error;
   }
 }
@@ -80,7 +86,10 @@ function loadClaimed(settings: DataSettings): StoppedData {
   return { data, path: snapshot, kind: 'snapshot' };
 }
 
-/** Either kind of files may be left from an earlier time, and only the setting tells which is current. */
+/**
+ * Returns true to load the AOF, and false to load the RDB file. If both exist, either may be stale, so `appendonly`
+ * must be specified.
+ */
 function choosesJournals(journals: string, snapshot: string, appendonly: boolean | null): boolean {
   const [hasJournals, hasSnapshot] = [`${journals}/${TOP_MANIFEST}`, snapshot].map(systemFiles.exists);
   if (appendonly === null && hasJournals && hasSnapshot)

@@ -1,17 +1,17 @@
-/** What the two methods have in common. */
+/** The interface and helpers shared by the replica and scan methods. */
 import { counted } from './migrate-screen.ts';
 import { examples, keyName } from './omissions.ts';
 import { type KeyBatch, MigrateError, type Peer } from './peer.ts';
 
-/** A way to bring the data to the target. The steps come in this order, and throw MigrateError. */
+/** A method of transferring the data to the target. The steps are called in this order, and throw MigrateError. */
 export interface Transfer {
-  /** Copies while the source takes writes. */
+  /** Copies the data while the source still accepts writes. */
   prepare(): Promise<void>;
-  /** Makes sure that the target has exactly the data of the source, which takes no writes now. */
+  /** Ensures that the target has exactly the data of the source. Writes at the source must be paused. */
   complete(): Promise<void>;
   /** Makes the target independent of the source. */
   release(): Promise<void>;
-  /** Sentences that tell the operator where things are if no hand-over follows `prepare`. */
+  /** A message that tells the operator the current state if no handover follows `prepare`. */
   readonly interim: string;
 }
 
@@ -22,7 +22,8 @@ export function differenceText(batches: readonly KeyBatch[]): string {
 }
 
 /**
- * Returns a function that throws if the target has evicted keys since this call. They may have been compared already.
+ * Returns a function that throws if the target has evicted keys since this call. The comparison alone would miss a key
+ * that is evicted after it was compared.
  */
 export async function watchEvictions(target: Peer): Promise<() => Promise<void>> {
   const evictions = async () => (await target.info('stats')).get('evicted_keys');
@@ -32,7 +33,9 @@ export async function watchEvictions(target: Peer): Promise<() => Promise<void>>
   };
 }
 
-/** Throws if there are keys that differ although the source takes no writes. */
+/**
+ * Throws a MigrateError if the batches contain any keys. The caller passes the keys that differ between the servers.
+ */
 export function refuseDifferences(batches: readonly KeyBatch[]): void {
   if (batches.some(({ keys }) => keys.length > 0))
     throw new MigrateError(`The target differs from the source in ${differenceText(batches)}.`);

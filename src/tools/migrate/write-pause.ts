@@ -1,40 +1,49 @@
 /**
- * Keeps the source from taking writes during the hand-over, and proves that it took none. The pause is short and is
- * renewed, so the source serves again by itself if this program dies.
+ * Pauses writes at the source during the handover (CLIENT PAUSE WRITE), and verifies that none ran. The pause is a
+ * short lease that is renewed periodically, so the source resumes automatically if this tool dies.
  */
 import { MigrateError, type Peer } from './peer.ts';
 
 const LEASE_MS = 10_000;
 const RENEWAL_MS = 1000;
-/** After the hand-over a write at the source would be lost, so it stays paused while the operator moves the clients. */
+/**
+ * How long the source stays paused after the handover. Any write to it would be lost, so the operator needs time to
+ * redirect the clients.
+ */
 export const FINAL_PAUSE_HOURS = 24;
 
-/** Texts that change with each write command. `certain` also changes when another member of a Raft group has led. */
+/**
+ * The source's write command counts, serialized for comparison. `certain` covers the non-blocking commands, and also
+ * the server's role or Raft term.
+ */
 interface Activity {
   readonly certain: string;
-  /** A blocked command may be counted when its timeout ends, which happens during a pause, too. */
+  /** The counts of blocking write commands. They can also increase during a pause, when a blocked command times out. */
   readonly blocking: string;
 }
 
-/** What the pause needs of a connection. */
+/** The subset of Peer that WritePause needs. */
 type Source = Pick<Peer, 'ask' | 'info' | 'isRaft'>;
 
-/** One pause. `begin` starts the timer that renews it, so `keep` or `end` must follow. */
+/** One write pause. `begin` starts the renewal timer, so the caller must later call `keep` or `end`. */
 export class WritePause {
-  /** A connection of its own, so that a renewal waits for no other command. */
+  /** A dedicated connection, so that a renewal never queues after another command. */
   private readonly source: Source;
   private readonly pauses: boolean;
   private timer: NodeJS.Timeout | undefined;
   private renewal: Promise<unknown> = Promise.resolve();
   private before: Activity = { certain: '', blocking: '' };
   /**
-   * The unix ms until which the source is surely paused. The monotonic clock would miss the time in which this machine
-   * sleeps.
+   * The Unix time in ms until which the source is certainly paused. It uses the wall clock, because the monotonic clock
+   * stops while this machine is suspended.
    */
   private leaseEndMs = Number.POSITIVE_INFINITY;
   private hasLapsed = false;
 
-  /** Without `pauses` the operator has stopped the writers, and only the proof is left. */
+  /**
+   * If `pauses` is false (--no-pause), the operator has stopped the writers, and this class only verifies that no write
+   * ran.
+   */
   constructor(source: Source, pauses: boolean) {
     this.source = source;
     this.pauses = pauses;
@@ -44,7 +53,7 @@ export class WritePause {
     await this.pauseFor(LEASE_MS);
     this.before = await this.activity();
     this.timer = setInterval(() => {
-      // A renewal that fails is harmless unless a write follows, which `verify` finds.
+      // Ignore a failed renewal. It matters only if a write follows, which `verify` detects.
       this.renewal = this.renewal.then(() => this.pauseFor(LEASE_MS)).catch(() => {});
     }, RENEWAL_MS);
   }
@@ -52,7 +61,8 @@ export class WritePause {
   /** Throws if the source may have changed since `begin`. */
   async verify(): Promise<void> {
     const check = this.renewal.then(() => this.activity());
-    // Commands on the connection must not overlap. The caller gets the error.
+    // Make later renewals wait for this check, because commands on the connection must not overlap. The error is
+    // reported through `check`.
     this.renewal = check.catch(() => {});
     const { certain, blocking } = await check;
     const wasPaused = this.pauses && !this.hasLapsed && Date.now() < this.leaseEndMs;
@@ -60,7 +70,7 @@ export class WritePause {
       throw new MigrateError('The source has taken writes during the hand-over, or has changed its role.');
   }
 
-  /** Leaves the source paused. Throws like `verify`. */
+  /** Extends the pause to FINAL_PAUSE_HOURS, then runs `verify`. */
   async keep(): Promise<void> {
     await this.stopRenewals();
     await this.pauseFor(FINAL_PAUSE_HOURS * 3_600_000);
@@ -89,7 +99,8 @@ export class WritePause {
   private async activity(): Promise<Activity> {
     const { source } = this;
     const calls = await callsByCommand(source);
-    // The commands of this program alone would be some.
+    // This tool's own commands would appear in commandstats, so an empty result means that the server does not count
+    // commands.
     if (calls.size === 0)
       throw new MigrateError('The source does not count its commands, so nothing shows that it takes no writes.');
     const specs = (await source.ask('COMMAND', 'INFO', 'ping', ...calls.keys())).items.slice(1);
@@ -106,8 +117,8 @@ export class WritePause {
 }
 
 /**
- * Returns true if the server had a longer pause than a lease when it was connected, as after a hand-over. Not all
- * servers tell.
+ * Returns true if, at the time of connecting, the server's remaining pause was longer than a lease, as it is after a
+ * handover. Returns false for servers that do not report the pause.
  */
 export function seemsHandedOver({ facts }: Peer): boolean {
   return Number(facts.get('paused_timeout_milliseconds')) > LEASE_MS;

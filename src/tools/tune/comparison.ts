@@ -1,4 +1,7 @@
-/** Compares settings: a server for each, all up at the same time, measured in turns. */
+/**
+ * Compares settings: starts one server per candidate, keeps all of them running, and measures them in alternating
+ * rounds.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { IMITATIONS } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
@@ -24,7 +27,7 @@ export interface TestBed {
   readonly progress?: (text: string) => void;
 }
 
-/** The first rounds do not count, because the server compiles its code in them. */
+/** The number of warm-up rounds. They are not counted, because the server's code is still being JIT-compiled. */
 const WARM_ROUNDS = 2;
 const MIN_RUN_MS = 200;
 const USUAL_START_MS = 500;
@@ -34,7 +37,7 @@ export function minTrialMs(rounds: number): number {
   return USUAL_START_MS + (WARM_ROUNDS + rounds) * MIN_RUN_MS;
 }
 
-/** Waits until no rewrite runs. One that continued would take CPU and disk from the next server. */
+/** Waits until no AOF rewrite is running, because it would take CPU and disk time from the next measured server. */
 function rewriteEnded(target: LoadTarget): Promise<void> {
   return withLink(target, async (link) => {
     while ((await askInfo(link, 'persistence')).get('aof_rewrite_in_progress') === '1') await pause(20);
@@ -56,7 +59,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
   const runs = await inTurns(targets, WARM_ROUNDS + rounds, async (target, round) => {
     progress?.(round < WARM_ROUNDS ? 'warming up' : `round ${round - WARM_ROUNDS + 1} of ${rounds}`);
     const began = performance.now();
-    // The runs of one round are equally long.
+    // Compute the run duration once per round, so that all runs of a round are equally long.
     if (done % targets.length === 0)
       ms = Math.max(MIN_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
     if (drifts && round > 0) await renewData(target, workload);

@@ -1,4 +1,4 @@
-/** Finds the limit of a running server, or of a trial server under full load. The rules are in src/diagnosis. */
+/** Finds the bottleneck of a running server, or of a trial server under full load. The rules are in src/diagnosis. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { BUSY_SCRIPT, type Diagnosis, diagnose } from '../../diagnosis/limit.ts';
 import { renewData, type TestBed } from './comparison.ts';
@@ -8,9 +8,15 @@ import type { TrialSettings } from './trial-settings.ts';
 
 export type LimitReport = Diagnosis & Pick<Observation, 'notes'>;
 
-/** The part of the time in which the server compiles its code and spreads the connections. */
+/**
+ * The fraction of the run used for warm-up, during which the server JIT-compiles its code and distributes the
+ * connections.
+ */
 const WARM_SHARE = 0.5;
-/** Both samples are taken under load, because workers report some figures only ten times a second. */
+/**
+ * The fraction of the run between the two samples. It ends before the load does, because workers update some statistics
+ * only ten times per second.
+ */
 const WATCH_SHARE = 0.4;
 
 function reportOf({ before, after, notes }: Observation, generatorBusy?: number): LimitReport {

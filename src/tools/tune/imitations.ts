@@ -1,6 +1,6 @@
 /**
- * The commands that the load generator can send. In their forms `<key>` is a random key of the command's kind,
- * `<value>` a value, and `<n>` a random digit: one of the ten elements of a collection.
+ * Templates for the commands that the load generator can send. In a template (`form`), `<key>` is a random key of the
+ * command's kind, `<value>` is a value, and `<n>` is a random digit that selects one of a collection's ten elements.
  */
 
 export const ELEMENTS = 10;
@@ -25,7 +25,7 @@ export interface Imitation {
   readonly form: string;
   /** The number of values in the reply, if the key exists. */
   readonly returns?: number;
-  /** The data grows or shrinks, so each run needs new data. */
+  /** True if the command makes the data grow or shrink, so the data must be recreated before each run. */
   readonly drifts?: boolean;
 }
 

@@ -30,7 +30,7 @@ export interface ThreadResult {
   readonly commands: number;
   readonly ms: number;
   readonly times: Float64Array;
-  /** The share of the time in which the thread did not wait for the server. */
+  /** The thread's event loop utilization: the fraction of time in which it was not waiting for the server. */
   readonly busy: number;
 }
 
@@ -117,7 +117,10 @@ class LoadClients {
     return true;
   }
 
-  /** Sends a pipeline. It writes to the descriptor if it can: a write to the stream makes several objects. */
+  /**
+   * Sends a pipeline. Writes directly to the file descriptor if possible, because a stream write allocates several
+   * objects.
+   */
   private send(client: LoadClient, now: number): void {
     const out = this.requests.draw(client.group);
     const { length } = out;
@@ -127,13 +130,13 @@ class LoadClients {
     try {
       if (client.fd >= 0 && !client.socket.destroyed) written = writeSync(client.fd, out, 0, length);
     } catch {
-      // The stream then waits for free space, or reports the error.
+      // Fall back to the stream below, which waits for buffer space or reports the error.
     }
     if (written < length) client.socket.write(Buffer.from(out.subarray(written, length)));
   }
 }
 
-/** Answers each order with one message. */
+/** The main loop of a load thread: executes each LoadRequest from `port`, and replies with one LoadAnswer. */
 export function serveLoadOrders(port: MessagePort): void {
   let clients: LoadClients | undefined;
   const obey = async (order: LoadRequest): Promise<LoadAnswer> => {

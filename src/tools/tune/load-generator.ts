@@ -1,4 +1,4 @@
-/** Measures a server under a workload. The threads live from run to run, so their code stays compiled. */
+/** Measures a server under a workload. The load threads are reused across runs, so their code stays JIT-compiled. */
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
@@ -15,15 +15,18 @@ export type Run = {
   readonly p99Ms: number;
   /** The CPU time of the server per command. */
   readonly cpuMicros: number;
-  /** The share of the time in which the busiest thread of the generator did not wait for the server. */
+  /** The event loop utilization of the busiest load thread, from 0 to 1. */
   readonly generatorBusy: number;
 };
 
-/** Without a pipeline a request costs the client about as much as the server. */
+/**
+ * The default is half the cores, because without pipelining a request costs the client about as much CPU as the server.
+ */
 export const USUAL_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
 
 /**
- * The first half of a run, at most this long, does not count: the server moves the new connections to their workers.
+ * The maximum warm-up time of a run (at most half of it). It is not measured, because the server is still moving the
+ * new connections to their workers.
  */
 export const SETTLING_MS = 600;
 
@@ -34,8 +37,8 @@ async function cpuSeconds(targets: readonly LoadTarget[]): Promise<number> {
 }
 
 /**
- * Sends each thread an order. It waits for all of them before it throws: a late answer would pass for that of the next
- * order.
+ * Sends a request to each thread and returns the results. Waits for all replies before throwing, because a late reply
+ * would be mistaken for the reply to the next request.
  */
 async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
   const answers = await Promise.all(
@@ -69,7 +72,10 @@ export class LoadGenerator {
     this.threads = Array.from({ length: threads }, () => newThread('load'));
   }
 
-  /** Measures for about `ms`, on new connections. Several servers share the clients. Throws if a reply is an error. */
+  /**
+   * Measures for about `ms`, using new connections. With several targets, the clients are divided among them. Throws if
+   * any reply is an error.
+   */
   measure(
     target: LoadTarget | readonly LoadTarget[],
     load: Load,

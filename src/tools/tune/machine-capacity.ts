@@ -6,13 +6,16 @@ import type { Workload } from './workload.ts';
 import { bytesOfKey } from './workload-data.ts';
 
 const RESERVE_BYTES = 128 << 20;
-/** Each trial loads the data anew. This much per second of the budget leaves most of the time for runs. */
+/**
+ * The data size allowed per second of the time budget. Each trial reloads the data, so this limit leaves most of the
+ * time for measuring.
+ */
 const DATA_BYTES_PER_SECOND = 1 << 20;
 const ALWAYS_IN_TIME_BYTES = 64 << 20;
 
 /**
- * Returns the maximum number of keys that fit the machine and the time. Throws UsageError if the requests alone are too
- * large.
+ * Returns the workload's number of keys, reduced if necessary to fit the free memory, the free disk space and the time
+ * budget. Throws UsageError if the requests in flight alone would not fit in memory.
  */
 export function keysThatFit(workload: Workload, facts: MachineFacts, servers: number, seconds: number): number {
   const { mix, clients, pipeline, valueBytes } = workload;
@@ -26,7 +29,10 @@ export function keysThatFit(workload: Workload, facts: MachineFacts, servers: nu
   return Math.min(workload.keys, Math.ceil(Math.min(capacity, inTime) / bytesOfKey(workload)));
 }
 
-/** Calls `stop` when three quarters of the free memory or disk space are gone, or little is left. */
+/**
+ * Polls the free memory and disk space. Calls `stop` when either falls below a quarter of its initial value, or below
+ * RESERVE_BYTES. Returns the timer, which the caller must clear.
+ */
 export function watchFreeSpace(directory: string, stop: (reason: Error) => void): NodeJS.Timeout {
   const free = () => [freeMemoryBytes(), freeDiskBytes(directory)];
   const [minMemory, minDisk] = free().map((bytes) => Math.max(RESERVE_BYTES, bytes / 4));

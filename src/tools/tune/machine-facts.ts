@@ -1,4 +1,4 @@
-/** What the machine offers, and what an operator can improve. */
+/** Measures the machine's resources and kernel settings, and derives tuning advice from them. */
 import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { median } from './rounds.ts';
 import { sumOf } from './workload.ts';
 
-/** A field is null if the system does not tell its value. */
+/** A field is null if the operating system does not report it. */
 export interface MachineFacts {
   readonly cores: number;
   /** The share of all CPU time that other programs use. */
@@ -24,7 +24,7 @@ export interface MachineFacts {
 
 const BUSY_MACHINE = 0.15;
 const TMPFS = 0x01021994;
-/** The default of maxclients, and the server's own files. */
+/** The recommended open file limit: the default of maxclients, plus a margin for the server's own files. */
 const WANTED_FILES = 10_240;
 /** The default of tcp-backlog. */
 const WANTED_BACKLOG = 511;
@@ -49,7 +49,7 @@ async function busyShare(): Promise<number> {
   return after.all === before.all ? 0 : 1 - (after.idle - before.idle) / (after.all - before.all);
 }
 
-/** Returns the median time of a sync. It appends and syncs as the journal does: 50 times, or for a second. */
+/** Returns the median fdatasync time in ms. It appends and syncs as the AOF does, 50 times or for one second. */
 function syncMs(directory: string): number {
   const path = join(directory, 'sync-probe');
   const fd = openSync(path, 'ax');
@@ -90,7 +90,7 @@ export async function machineFacts(directory: string): Promise<MachineFacts> {
 
 /** Returns the available memory. Cached files count as free: the kernel drops them when memory is needed. */
 export function freeMemoryBytes(): number {
-  // Other systems report no number that includes the cache.
+  // Other platforms do not report available memory including the page cache, so assume at least a quarter of the total.
   if (process.platform !== 'linux') return Math.max(os.freemem(), os.totalmem() / 4);
   const used =
     systemWord('/sys/fs/cgroup/memory.stat', /^anon (\d+)/m) ??
@@ -114,7 +114,7 @@ export function factLines(facts: MachineFacts): string[] {
   return Object.entries(shown).flatMap(([name, value]) => (value === null ? [] : `${name.padEnd(12)}${value}`));
 }
 
-/** Returns one text for each problem that the facts show, so none for a good machine. */
+/** Returns one piece of advice for each problem found in `facts`. */
 export function adviceFor(facts: MachineFacts): string[] {
   const advice: [applies: boolean, text: string][] = [
     [facts.busy > BUSY_MACHINE, 'Other programs use the CPU. They disturb the measurement, and it slows them down.'],

@@ -1,4 +1,4 @@
-/** Requests that are made before the measurement, so that the clients leave nearly all CPU time to the server. */
+/** Requests that are encoded before the measurement, so that the load generator uses as little CPU time as possible. */
 
 /** The pipelines of one thread of the load generator. */
 export interface RequestSource {
@@ -8,7 +8,7 @@ export interface RequestSource {
   draw(group: number): Uint8Array;
 }
 
-/** A load like a Workload, of any commands. Its pipelines are sent again and again. */
+/** An alternative to Workload that supports arbitrary commands. Its pre-encoded pipelines are sent repeatedly. */
 export interface PreparedLoad {
   readonly clients: number;
   /** The number of commands in each pipeline. */
@@ -24,7 +24,7 @@ export function sharePipelines(groups: readonly (readonly string[])[]): Prepared
   return groups.map((texts) => texts.map((text) => memory.subarray(end, (end += memory.write(text, end, 'latin1')))));
 }
 
-/** Takes the pipelines of each group in turn, from a random one on. */
+/** Cycles through the pipelines of each group, starting at a random one. */
 export class PreparedRequests implements RequestSource {
   readonly groups: number;
   private readonly pipelines: PreparedLoad['groups'];

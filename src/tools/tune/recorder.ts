@@ -12,9 +12,12 @@ import { type Observation, watch } from './server-watch.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
 import { MAX, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
-/** A key is hot from this share of the traffic on. Smaller shares are within the sampling error. */
+/** The minimum share of the traffic for a key to count as hot. Smaller shares are within the sampling error. */
 const HOT_KEY_SHARE = 0.01;
-/** A load is on one shard if that shard has this share of the command time, in at least this many commands. */
+/**
+ * The workload counts as single-shard if one shard has at least `share` of the command time, over at least `commands`
+ * commands.
+ */
 const ONE_SHARD = { share: 0.99, commands: 10_000 };
 /** The size of a reply without its value. */
 const REPLY_BYTES = 7;
@@ -38,7 +41,7 @@ function callsOf(info: InfoFields, grown: Growth): [string, number][] {
   return [...calls];
 }
 
-/** Returns the size of values with which the imitation moves `bytes` over the network. */
+/** Estimates the value size at which the command mix would transfer `bytes` over the network. */
 function valueBytesOf(mix: Workload['mix'], bytes: number, hitShare: number): number {
   let [values, frames] = [0, 0];
   for (const [name, calls] of Object.entries(mix)) {
@@ -96,11 +99,15 @@ export function workloadBetween(
   return { workload, notImitated };
 }
 
-/** Returns the hot keys of a workload. Traffic stands for the number of calls, which HOTKEYS does not report. */
+/**
+ * Derives the workload's hot key parameters from HOTKEYS results. Network traffic is used as a proxy for the number of
+ * calls, which HOTKEYS does not report.
+ */
 export function hotKeysOf(keys: readonly KeyShare[]): Pick<Workload, 'hotKeys' | 'hotPercent'> {
   const shares = keys.map(({ net }) => net).filter((share) => share >= HOT_KEY_SHARE);
   const total = sumOf(shares);
-  // With this many equally popular keys, two commands use the same key as often as with the real shares.
+  // The effective number of keys (inverse Simpson index): with this many equally popular keys, two commands hit the
+  // same key as often as with the real shares.
   const hotKeys = limited('hotKeys', total ** 2 / sumOf(shares.map((share) => share ** 2)));
   return { hotKeys, hotPercent: Math.min(100, Math.round(100 * total)) };
 }

@@ -1,4 +1,4 @@
-/** A recorded workload, and its file. It holds numbers and names of commands, nothing else. */
+/** A recorded workload and its file format. The file contains only numbers and command names, no keys or values. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
@@ -47,7 +47,7 @@ export function readRecording(path: string): Recording {
   }
 }
 
-/** Returns sentences that say what the imitation lacks. */
+/** Returns warnings about the parts of the recorded workload that the load generator cannot reproduce. */
 export function gapsOf({ workload, notImitated, hotKeysUnknown }: Recording): string[] {
   const gaps = hotKeysUnknown ? [HOT_KEYS_UNKNOWN] : [];
   const missing = sumOf(Object.values(notImitated));

@@ -1,4 +1,7 @@
-/** Counts RESP2 replies in a stream. Unlike the readers of src/resp it keeps no bytes, so the load costs little. */
+/**
+ * Counts RESP2 replies in a byte stream. Unlike the decoders in src/resp, it does not store them, which keeps the load
+ * generator cheap.
+ */
 
 const LF = 10;
 const CR = 13;
@@ -8,7 +11,10 @@ const MINUS = 45;
 const ZERO = 48;
 const UNUSUAL = -1;
 
-/** Returns the end of a status, a number or a string at bytes[start], or UNUSUAL for anything else or a cut one. */
+/**
+ * Fast path: returns the end offset of the simple string, integer or bulk string at bytes[start]. Returns UNUSUAL for
+ * an array, an error, or an incomplete element.
+ */
 function partEnd(bytes: Uint8Array, start: number, end: number): number {
   const type = bytes[start];
   if (type === STAR || type === MINUS) return UNUSUAL;
@@ -19,18 +25,18 @@ function partEnd(bytes: Uint8Array, start: number, end: number): number {
   return pos <= end ? pos : UNUSUAL;
 }
 
-/** The counter of one connection. Its input may be cut anywhere, and is not checked. */
+/** The reply counter of one connection. The input may be split at any byte, and is not validated. */
 export class ReplyCounter {
   /** The first error reply, or ''. */
   error = '';
   private errorSoFar = '';
   /** The first byte of the line that is being read, or 0 between lines. */
   private type = 0;
-  /** The number in that line; below 0 for nil. */
+  /** The length parsed from the current line so far; negative for nil. */
   private length = 0;
-  /** Bytes of a string that have not arrived yet. */
+  /** The number of bytes of the current bulk string that remain to be skipped. */
   private skipped = 0;
-  /** Parts that the current reply still lacks. */
+  /** The number of elements still needed to complete the current reply. */
   private owed = 1;
 
   /** Returns how many replies end in bytes[0, end). */

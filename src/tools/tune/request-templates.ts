@@ -1,4 +1,7 @@
-/** Builds requests as bytes. Each command is encoded once; a request is a copy with other digits in its keys. */
+/**
+ * Builds requests as bytes. Each command is encoded once as a template; a request is a copy of it with different digits
+ * in its keys.
+ */
 
 import { frameText } from '../../resp/request-frame.ts';
 import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
@@ -15,7 +18,8 @@ export function kindsOf({ mix }: Workload): KeyKind[] {
 }
 
 /**
- * The keys of each kind form groups, which are hash tags unless the workload uses all slots. A client uses one group.
+ * Returns how the keys of each kind are divided into groups. A client uses only one group, and each group has its own
+ * hash tag unless the workload uses all slots.
  */
 export function keyGroups(workload: Workload): { groups: number; keysInGroup: number } {
   const groups = workload.slots === 'client' ? workload.clients : 1;
@@ -29,7 +33,7 @@ function putDigits(out: Uint8Array, at: number, digits: number, number: number):
 
 const randomBelow = (limit: number): number => (Math.random() * limit) | 0;
 
-/** One form of imitations.ts as a RESP frame. All its requests have the length of `bytes`. */
+/** One command template from imitations.ts, encoded as RESP. All its requests have the same length as `bytes`. */
 export class RequestTemplate {
   readonly bytes: Buffer;
   private readonly tags: number[];
@@ -74,7 +78,7 @@ export class RequestTemplate {
   }
 }
 
-/** Draws commands by their weights. */
+/** Generates pipelines of random commands, chosen according to their weights. */
 export class RequestMix implements RequestSource {
   readonly groups: number;
   /** Holds the latest pipeline. */

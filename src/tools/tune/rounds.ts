@@ -1,4 +1,4 @@
-/** Measurements in turns: a change in the machine's speed then hits all contenders alike. */
+/** Interleaves measurements, so that a change in the machine's speed affects all contenders equally. */
 
 /** Returns the middle value, the mean of the middle two, or NaN without values. The array stays as it is. */
 export function median(values: readonly number[]): number {
@@ -14,8 +14,8 @@ export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: re
 }
 
 /**
- * Measures each contender once per round. Each round starts with another one. Returns the results by contender and
- * round.
+ * Measures each contender once per round, rotating which contender goes first. Returns the results indexed by
+ * contender, then by round.
  */
 export async function inTurns<C, R>(
   all: readonly C[],

@@ -21,7 +21,10 @@ import { showLines, showProgress, showSentences } from './tune-screen.ts';
 import { TUNE_USAGE } from './tune-usage.ts';
 import { USUAL_WORKLOAD, workloadText } from './workload.ts';
 
-/** The run that finds the limit gets this share of the time, and at least enough for the workers to spread the load. */
+/**
+ * The fraction of the time budget for the final run that finds the bottleneck. That run gets at least MIN_LIMIT_MS, so
+ * that the workers can distribute the load.
+ */
 const LIMIT_SHARE = 0.05;
 const MIN_LIMIT_MS = 3000;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
@@ -57,7 +60,10 @@ export async function runTune(args: string[], main: string): Promise<number> {
   }
 }
 
-/** Runs `observer` on an operator's server. A signal ends only the wait, so that the observer can still clean up. */
+/**
+ * Runs `observer` against the operator's server. A signal aborts only the wait, so that the observer can still clean
+ * up.
+ */
 async function observe<T>(
   verb: string,
   server: CliOptions,
@@ -123,8 +129,8 @@ async function save(options: TuneOptions, path: string): Promise<void> {
 }
 
 /**
- * Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of
- * memory or disk space.
+ * Runs `use` with a new TrialServers. Kills the servers and removes their directory when `use` settles, when a signal
+ * arrives, or when the machine runs low on memory or disk space.
  */
 export async function withServers(
   main: string,

@@ -1,4 +1,4 @@
-/** Sends single commands to a server, beside the load. */
+/** Sends individual control commands, such as INFO, to a server, separately from the generated load. */
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { type Address, ServerLink } from '../cli/server-link.ts';
@@ -9,7 +9,7 @@ const TIMEOUT_MS = 60_000;
 export type ServerAccess = Address & Pick<CliOptions, 'user' | 'password'>;
 export type InfoFields = ReadonlyMap<string, string>;
 
-/** Rejects if `work` takes a minute longer than expected: a server that hangs must not hang the program. */
+/** Rejects if `work` takes more than a minute longer than `expectedMs`, so that a hung server cannot hang the tool. */
 export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + TIMEOUT_MS);

@@ -18,9 +18,12 @@ export interface Observation {
   readonly notes: readonly string[];
 }
 
-/** From this ratio on, Skein tracks only the calls that it times anyway, so tracking does not change the load. */
+/**
+ * The HOTKEYS sampling ratio. At this ratio or above, Skein tracks only the calls that it times anyway, so tracking
+ * adds no load.
+ */
 const SAMPLE_RATIO = 256;
-/** A load that would give fewer samples is tracked completely. */
+/** If sampling would yield fewer samples than this, every call is tracked instead. */
 const MIN_SAMPLES = 400;
 /** If the watcher is killed, its session stops this long after the planned end. */
 const GRACE_SECONDS = 60;

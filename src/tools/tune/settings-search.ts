@@ -1,6 +1,6 @@
 /**
- * Searches step by step: each step varies the best settings so far. All combinations would leave too little time for
- * each.
+ * A greedy search: each step varies one group of settings, starting from the best settings so far. Trying all
+ * combinations would leave too little time for each.
  */
 import type { Trial } from './comparison.ts';
 import {
@@ -15,7 +15,10 @@ import { changeOf, type Goal, winnerOf } from './verdict.ts';
 
 export interface SearchPlan {
   readonly choices: Choices;
-  /** The policies to measure. The first is the operator's. The others are measured for information. */
+  /**
+   * The fsync policies to measure. The first is the operator's own policy; the others are measured only for
+   * information.
+   */
   readonly fsync: readonly Durability[];
   readonly goal: Goal;
   readonly budgetMs: number;
@@ -35,7 +38,7 @@ export interface Findings {
   readonly trials: Trial[];
   /** The winner with each fsync policy. */
   policies: Trial[];
-  /** Titles of the steps for which the time did not suffice. */
+  /** The titles of the steps that were skipped for lack of time. */
   readonly skipped: string[];
 }
 
@@ -50,7 +53,7 @@ const FINAL_TRIALS = 2;
 function variations(best: TrialSettings, names: readonly TunedName[], choices: Choices): TrialSettings[] {
   let all = [best];
   for (const name of names) {
-    // A single worker has all connections and all shards.
+    // With a single worker, routing settings have no effect, because it owns all connections and all shards.
     if (best.workers === 1 && (name === 'connection-routing' || name === 'cross-shard')) continue;
     all = [...new Set([best[name], ...choices[name]])].flatMap((value) =>
       all.map((one) => ({ ...one, [name]: value })),
@@ -79,7 +82,7 @@ export async function searchSettings(plan: SearchPlan, tools: SearchTools): Prom
     const eachMs = Math.max(minMs, (endsAt - began) / (candidates.length + later));
     const trials = await tools.compare(title, candidates, eachMs * candidates.length);
     const tookMs = (tools.nowMs() - began) / candidates.length;
-    // Large data takes long to load, in later steps too.
+    // If a trial overran because the data is slow to load, assume that later trials will take as long.
     if (tookMs > 1.2 * eachMs) minMs = tookMs;
     found.trials.push(...trials);
     return trials;
@@ -93,7 +96,7 @@ export async function searchSettings(plan: SearchPlan, tools: SearchTools): Prom
       found.winner = winnerOf(await compare(title, candidates, later), goal).settings;
     else found.skipped.push(title);
   }
-  // Among many candidates one wins by luck, so the winner must win again in a new process.
+  // With many candidates, one may win by chance, so the winner must beat the baseline again in a new process.
   if (TUNED.some((name) => found.winner[name] !== baseline[name])) {
     const [base, best] = await compare('Final check', [baseline, found.winner], policyTrials);
     if (winnerOf([base, best], goal) === best) found.change = changeOf(best, base, goal);

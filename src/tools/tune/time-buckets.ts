@@ -8,12 +8,12 @@ export function newBuckets(): Float64Array {
   return new Float64Array(BUCKETS);
 }
 
-/** Counts a time `count` times. One outside the range goes to the first or last bucket. */
+/** Adds `count` samples of the duration `ms`. A duration outside the range goes to the first or last bucket. */
 export function addTime(buckets: Float64Array, ms: number, count: number): void {
   buckets[Math.min(BUCKETS - 1, Math.round(Math.log(Math.max(1, ms * 1000)) * PER_E))] += count;
 }
 
-/** Returns the time in ms that `share` of all entries of the histograms do not exceed. */
+/** Returns a percentile of the merged histograms, in ms. `share` is a fraction, such as 0.99. */
 export function timeAt(histograms: readonly Float64Array[], share: number): number {
   const merged = newBuckets().map((_, i) => histograms.reduce((sum, buckets) => sum + buckets[i], 0));
   let left = share * merged.reduce((sum, count) => sum + count, 0);

@@ -11,7 +11,7 @@ import { durabilityLines, type TrialSettings, TUNED } from './trial-settings.ts'
 
 const PORT_ATTEMPTS = 5;
 const LOG_CHARACTERS = 2000;
-/** Linux then ends the server even if this process gets SIGKILL. */
+/** A command prefix that makes Linux kill the server when this process dies, even by SIGKILL. */
 const DIES_WITH_PARENT = ['/usr/bin/setpriv', '--pdeathsig', 'KILL'];
 
 async function unusedPort(): Promise<number> {
@@ -24,14 +24,15 @@ async function unusedPort(): Promise<number> {
 
 function configOf({ port, password }: LoadTarget, settings: TrialSettings): string {
   const own = [`port ${port}`, 'bind 127.0.0.1', `requirepass ${password}`, 'save ""'];
-  // Between its turns a server is idle. Its workers would end, and the next turn would measure their start.
+  // Keep all workers running. Otherwise they would exit while the server is idle between its runs, and the next run
+  // would include their startup.
   own.push(`min-workers ${settings.workers}`);
   return [...own, ...TUNED.map((name) => `${name} ${settings[name]}`), ...durabilityLines(settings.fsync), ''].join(
     '\n',
   );
 }
 
-/** Resolves to null when the server is ready, or to the end of its log if it ends before. */
+/** Resolves to null when the server is ready, or to the tail of its log if it exits first. */
 function failureOf(child: ChildProcess): Promise<string | null> {
   return new Promise((done) => {
     let log = '';
@@ -46,7 +47,9 @@ function failureOf(child: ChildProcess): Promise<string | null> {
   });
 }
 
-/** Runs them as child processes. `stopAll` kills them and deletes their data; `close` also removes `directory`. */
+/**
+ * Runs trial servers as child processes. `stopAll` kills them and deletes their data; `close` also removes `directory`.
+ */
 export class TrialServers {
   /** Holds everything that the tuner writes. */
   readonly directory: string;
@@ -79,13 +82,14 @@ export class TrialServers {
     if (this.isClosed) throw new Error('interrupted');
     const cwd = mkdtempSync(join(this.directory, 'server-'));
     const [program, ...args] = this.command;
-    // Under `npm start` that names the parent of the tuner. The server would take its own for a sign to stop.
+    // Under `npm start`, SKEIN_PARENT names the tuner's parent process. The server has a different parent, and would
+    // treat that as a signal to stop.
     const env = { ...process.env, SKEIN_PARENT: undefined };
-    // The server is detached, so Ctrl-C reaches only the tuner, which then does not take the end of a server for a
+    // Detach the server, so that Ctrl-C reaches only the tuner. Otherwise the tuner would report the server's exit as a
     // failure.
     const child = spawn(program, [...args, '-'], { cwd, env, detached: true });
     this.running.add({ child, cwd, ended: new Promise((done) => child.once('close', done)) });
-    // A server that ends early reports why in its log.
+    // Ignore write errors: a server that exits early reports the reason in its log.
     child.stdin.on('error', () => {}).end(config);
     return child;
   }

@@ -22,7 +22,7 @@ export interface TrialSettings {
 export const TUNED = ['workers', 'shards', 'connection-routing', 'cross-shard'] as const;
 export type TunedName = (typeof TUNED)[number];
 
-/** The values to try. The first of each list is the one to beat. */
+/** The values to try for each setting. The first value of each list is the baseline. */
 export type Choices = { readonly [Name in TunedName]: readonly TrialSettings[Name][] };
 
 export const MAX_WORKERS = 60;
@@ -44,7 +44,7 @@ export function baselineOf(choices: Choices, fsync: Durability): TrialSettings {
   return { ...Object.fromEntries(TUNED.map((name) => [name, choices[name][0]])), fsync } as TrialSettings;
 }
 
-/** Returns the lines of a configuration file for a durability; `off` means no journal. */
+/** Returns the configuration lines for a durability policy; `off` disables the AOF. */
 export function durabilityLines(fsync: Durability): string[] {
   return fsync === 'off' ? ['appendonly no'] : ['appendonly yes', `appendfsync ${fsync}`];
 }

@@ -15,7 +15,7 @@ import {
 import { GOALS } from './verdict.ts';
 import { checkWorkload, MAX, SLOT_USES, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
-/** These mean what they mean to `skein cli`. */
+/** Connection options, with the same meaning as in `skein cli`. */
 const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];
 const ACCESS_FLAGS = ['tls', 'insecure', 'askpass'];
 const TEXTS = [
@@ -25,7 +25,7 @@ const TEXTS = [
 ];
 const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
 const LIVE_OPTIONS = ['live', 'seconds', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
-/** With fewer, luck wins every round too often. */
+/** With fewer rounds, a candidate would too often win all of them by chance. */
 const MIN_ROUNDS = 3;
 
 type Reader<T> = (text: string, option: string) => T;

@@ -13,7 +13,7 @@ const NOISY = 0.1;
 const signed = (change: number) => `${change < 0 ? '-' : '+'}${percent(change)}`;
 const isSaturated = ({ runs }: Trial) => mediansOf(runs).generatorBusy > SATURATED;
 
-/** Returns the cells of the table, with the head first. Each trial is judged against the first. */
+/** Returns the cells of the result table, with the header row first. Each trial is compared with the first trial. */
 export function trialCells(trials: readonly Trial[], goal: Goal): string[][] {
   const [base] = trials;
   const head = [
@@ -46,8 +46,8 @@ export function trialCells(trials: readonly Trial[], goal: Goal): string[][] {
 }
 
 /**
- * Returns one line for each row, with its cells aligned to the right. There must be a row, and all must be equally
- * long.
+ * Formats a table as one line per row, with right-aligned cells. There must be at least one row, and all rows must have
+ * the same length.
  */
 export function aligned(cells: readonly string[][]): string[] {
   const widths = cells[0].map((_, column) => Math.max(...cells.map((row) => row[column].length)));

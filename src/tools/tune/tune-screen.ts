@@ -2,7 +2,7 @@
 
 const WIDTH = 100;
 
-/** Replaces the line of progress. The empty text erases it. */
+/** Replaces the progress line. An empty string erases it. */
 export function showProgress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
 }

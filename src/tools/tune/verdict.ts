@@ -1,4 +1,4 @@
-/** Tells a difference from noise. */
+/** Distinguishes real performance differences from measurement noise. */
 import type { Trial } from './comparison.ts';
 import type { Run } from './load-generator.ts';
 import { median } from './rounds.ts';
@@ -12,9 +12,11 @@ export const GOALS = {
 
 export type Goal = (typeof GOALS)[keyof typeof GOALS];
 
-/** Two processes with the same settings differ by a few percent for as long as they live. */
+/**
+ * Smaller changes count as noise, because two processes with identical settings consistently differ by a few percent.
+ */
 const MIN_CHANGE = 0.05;
-/** One round in this many may disagree. */
+/** At most one in this many rounds may contradict the overall direction of a change. */
 const ROUNDS_PER_EXCEPTION = 8;
 
 const statsOf = ({ runs }: Trial, { figure }: Goal) => runs.map((run) => run[figure]);

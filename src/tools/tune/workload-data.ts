@@ -1,4 +1,4 @@
-/** The keys that a workload finds in the server. */
+/** Preloads a server with the keys that a workload accesses. */
 import type { ServerLink } from '../cli/server-link.ts';
 import { CREATORS, valuesIn } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
@@ -7,7 +7,7 @@ import { inTime, withLink } from './server-questions.ts';
 import { sumOf, type Workload } from './workload.ts';
 
 const BATCH_BYTES = 1 << 20;
-/** A generous guess for a key without its values. */
+/** A conservative estimate of the memory per key, excluding its values. */
 const KEY_BYTES = 200;
 
 /** Estimates the server's memory for one key, as the mean over the workload's kinds of keys. */

@@ -1,4 +1,4 @@
-/** What the clients of a measurement do. */
+/** Describes the workload that the load generator's clients produce. */
 import { UsageError } from '../cli/option-values.ts';
 import { IMITATIONS } from './imitations.ts';
 
@@ -23,7 +23,7 @@ export interface Workload {
   readonly slots: keyof typeof SLOT_USES;
 }
 
-/** The usual workload of memtier_benchmark. */
+/** The default workload, modelled on that of memtier_benchmark. */
 export const USUAL_WORKLOAD: Workload = {
   mix: { get: 10, set: 1 },
   valueBytes: 256,
