@@ -1,13 +1,13 @@
 /**
- * `npm run bench` runs `applications`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them.
- * Each script begins with its options.
+ * `npm run bench` runs `applications`, `npm run bench -- <name>` runs the named benchmark, and `npm run bench -- list`
+ * lists all benchmarks. The header comment of each script documents its options.
  */
 import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
 
 /** Installs the packages of bench/package.json. */
 const INSTALL = 'node test/support/own-packages.ts bench';
 
-/** These write a page of bench/results, or the tables of a guide. */
+/** The benchmarks that write a page in bench/results or the tables of a guide. */
 const WRITING: NamedRuns = {
   applications: ['ioredis and BullMQ: CPU, rate and p99', 'node bench/server/applications/applications.ts'],
   sweep: ['the CPU time of every data command, worst first', 'node bench/server/sweep/sweep.ts'],

@@ -1,10 +1,11 @@
 /**
- * Runs the benchmarks of the server, and writes one report about this machine: report.md and its charts. It changes no
- * page of the repository. If a part fails, the report says so, the other parts still run, and the exit status is 1.
+ * Runs the server benchmarks and writes a single report for this machine: report.md and its charts. It does not modify
+ * the result pages in the repository. If a part fails, the report records the failure, the other parts still run, and
+ * the exit status is 1.
  *
  *   npm run bench -- report [--out bench/report] [--quick] [--parts applications,sweep,cores,speed,counts,restart,memory]
  *
- * `--quick` runs fewer loads and rounds.
+ * `--quick` runs fewer workloads and rounds.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +18,10 @@ import { MEMTIER } from './support/memtier.ts';
 import { peers } from './support/peers.ts';
 import { conditions, OUTPUT_VARIABLE } from './support/result-page.ts';
 
-/** The script of each part, in bench/server, and its options with `--quick`. A part is named like its page. */
+/**
+ * Maps each part to its script in bench/server and the options that `--quick` adds. A part has the name of its result
+ * page.
+ */
 const PARTS: Readonly<Record<string, readonly [script: string, ...quickOptions: string[]]>> = {
   applications: ['applications/applications.ts', '--rounds', '3', '--shards', '2,16'],
   sweep: ['sweep/sweep.ts', '--subset', 'overview'],
@@ -38,7 +42,7 @@ const { values } = parseArgs({
 const directory = resolve(values.out);
 const parts = values.parts.split(',');
 
-/** Throws at once for what would make a part fail much later. */
+/** Checks the options and prerequisites up front, so that a part does not fail much later. */
 function checkRequirements(): void {
   const unknown = parts.find((name) => !Object.hasOwn(PARTS, name));
   if (unknown !== undefined) throw new Error(`unknown part ${unknown}: ${Object.keys(PARTS).join(', ')}`);

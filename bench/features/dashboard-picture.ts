@@ -1,7 +1,7 @@
 /**
- * Draws bench/results/dashboard.webp, the picture in the README: the dashboard of a server that a web shop uses.
+ * Generates bench/results/dashboard.webp, the README's screenshot of the dashboard under a simulated web shop workload.
  *
- * npx node bench/features/dashboard-picture.ts [--seconds 300] [--dark]
+ *   npx node bench/features/dashboard-picture.ts [--seconds 300] [--dark]
  */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,10 +17,10 @@ const CUSTOMERS = 50_000;
 const PIPELINE = 60;
 const CLIENTS = ['web-1', 'web-2', 'web-3', 'api-1', 'api-2', 'worker-1'];
 
-/** Few are popular. */
+/** Returns a random id below `count`, skewed so that the lowest ids are the most popular. */
 const popular = (count: number) => Math.floor(Math.random() ** 3 * count);
 
-/** What the shop does, and how often: the shares add up to 1. */
+/** The shop's operations and their relative frequencies, which add up to 1. */
 const WORK: readonly [share: number, run: (commands: ChainableCommander) => unknown][] = [
   [0.45, (commands) => commands.get(`page:/products/${popular(PRODUCTS * 1.02)}`)],
   [0.25, (commands) => commands.hgetall(`user:${popular(CUSTOMERS)}`)],
@@ -58,7 +58,10 @@ async function work(client: Redis, signal: AbortSignal): Promise<void> {
   client.disconnect();
 }
 
-/** Browsers can write this format, but their screenshots have another one. */
+/**
+ * Converts a PNG screenshot to WebP on a canvas, because the browser can encode WebP but does not take screenshots in
+ * it.
+ */
 async function webpOf(browser: Browser, png: Buffer): Promise<Buffer> {
   const page = await browser.newPage();
   const url = await page.evaluate<string>(`(async () => {

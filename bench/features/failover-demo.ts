@@ -1,6 +1,6 @@
 /**
- * Shows a failover: a master with two replicas, three of Redis's Sentinels that watch them, and a client that writes
- * without a pause. Then the master is killed.
+ * Demonstrates a failover. Starts a master with two replicas, three Redis Sentinels that monitor them, and a client
+ * that writes continuously, and then kills the master.
  *
  *   npm run bench -- failover-demo        (needs redis-server)
  */
@@ -14,11 +14,14 @@ const WRITES_AFTER = 200;
 
 interface Progress {
   acknowledged: number;
-  /** ms between two acknowledged writes. */
+  /** The longest interval between two acknowledged writes, in ms. */
   longestPause: number;
 }
 
-/** Adds 1 to a counter again and again, until `isDone`. Each write waits for a replica. */
+/**
+ * Increments a counter repeatedly until `isDone`. A write counts as acknowledged once WAIT confirms that a replica has
+ * it.
+ */
 async function write(client: Redis, progress: Progress, isDone: () => boolean): Promise<void> {
   let last = performance.now();
   while (!isDone()) {

@@ -1,4 +1,7 @@
-/** The goals of JSON: CPU time per command without sockets, and memory beside the length of the text. */
+/**
+ * Checks the performance goals of the JSON commands: CPU time per command without sockets, and memory relative to the
+ * length of the JSON text.
+ */
 import { Args } from '../../src/resp/args.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
 import { print, tableHead, tableLine } from '../support/run-options.ts';
@@ -8,12 +11,13 @@ const MESSAGES = 820_000;
 const server = new InProcess({ journalled: false });
 const { dispatcher, reply, session } = server.parts();
 
-/** Commands that take turns. */
+/** A workload: commands that are executed in rotation. */
 type Load = string[][];
 
 /**
- * Returns the time of each load in its best round, in µs per command. The loads alternate. Rounds are so short that
- * some are not interrupted, and too short for the clock of CPU time, which may tick every 4 ms.
+ * Returns the time of each workload in its best round, in µs per command. The workloads alternate. Rounds are short
+ * enough that some run without preemption. They use the wall clock, because the CPU time clock may tick only every 4
+ * ms.
  */
 function micros(calls: number, ...loads: Load[]): number[] {
   const prepared = loads.map((load) => load.map((words) => Args.of(...words)));

@@ -1,5 +1,6 @@
 /**
- * The goals of search: CPU time and memory without sockets, and how long a GET waits at a real server.
+ * Checks the performance goals of search: CPU time and memory without sockets, and the latency of GET on a real server
+ * during search work.
  *
  *   node bench/features/search.ts [vectors|text|tags|pauses]
  */
@@ -21,7 +22,7 @@ const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array
 const letter = (): string => String.fromCharCode(random.between(97, 122));
 const WORDS = range(30_000, (rank) => range(2 + Math.round(Math.log(rank + 2) / 1.6), letter).join(''));
 
-/** The words follow Zipf's law, as those of a language do. */
+/** Returns random text of about `bytes` bytes whose word frequencies follow Zipf's law, as in natural language. */
 function randomText(bytes: number): string {
   let text = '';
   while (text.length < bytes - 3) text += `${WORDS[Math.floor(WORDS.length ** random.fraction()) - 1]} `;
@@ -57,7 +58,7 @@ function micros(work: () => unknown): number {
   return user + system;
 }
 
-/** Returns the least CPU time per query of several rounds, in ms. */
+/** Returns the CPU time per query in the best of several rounds, in ms. */
 function queryMs(server: SearchServer, calls: number, words: (i: number) => Words): number {
   const queries = range(calls, words);
   const round = (): void => {
@@ -67,7 +68,7 @@ function queryMs(server: SearchServer, calls: number, words: (i: number) => Word
   return Math.min(...range(ROUNDS, () => micros(round))) / calls / 1000;
 }
 
-/** Builds the index of all keys so far anew. Returns the µs and the KB per key. */
+/** Rebuilds the index over all existing keys. Returns the CPU time in µs and the index size in KB, both per key. */
 function build(server: SearchServer, schema: string): [number, number] {
   server.line('FT.DROPINDEX i');
   server.indexBytes();
@@ -126,7 +127,9 @@ async function repeat(clients: readonly RespClient[], words: () => Words): Promi
   );
 }
 
-/** With one worker, GET shares its thread with all the work. */
+/**
+ * Measures the latency of GET during search work. The server has one worker, so GET shares its thread with that work.
+ */
 async function pauses(): Promise<void> {
   print(
     '',

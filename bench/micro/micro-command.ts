@@ -32,7 +32,8 @@ for (let round = 0; round < ROUNDS; round++) {
     results.set(name, [...(results.get(name) ?? []), run(buf)]);
   }
 }
-// users whose keys are checked against one pattern, and against the last of four
+// Measure the cost of ACL key checks: a user with one key pattern, and a user for whom the last of four patterns
+// matches.
 const everybody = session.user;
 const { users } = server.server;
 users.set('one', ['~key:*', '+@all']);
@@ -60,7 +61,10 @@ results.set(
   Array.from({ length: ROUNDS }, () => run(ping)),
 );
 
-/** CPU time of a GET with a setting, over that without it: the median of short pairs. */
+/**
+ * Returns the CPU overhead of GET, in percent, after the command `on` compared with after the command `off`. It is the
+ * median of many short paired runs.
+ */
 function sampleCost(on: string, off: string): string {
   const cpuMicros = (command: string, buf: Buffer): number => {
     const answer = server.run(...command.split(' '));

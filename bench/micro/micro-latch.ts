@@ -1,7 +1,7 @@
 /**
- * Measures the cost of a latch: `node bench/micro/micro-latch.ts [seconds]`. First one thread alone. Then several
- * threads that alternate between private work and a short piece of work under one of the latches: throughput, and the
- * share of acquisitions that found the latch taken.
+ * Measures the cost of a latch: `node bench/micro/micro-latch.ts [seconds]`. It first measures a single thread without
+ * contention. It then runs several threads that alternate between private work and a short critical section under one
+ * of the latches, and reports the throughput and the fraction of contended acquisitions.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';

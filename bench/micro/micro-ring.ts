@@ -1,7 +1,7 @@
 /**
- * Measures the cost of a message through the ring: `node bench/micro/micro-ring.ts [messages]`. Two threads on an
- * otherwise idle machine. The reader polls without sleeping, so this is the cost of the ring itself. The last line is a
- * round trip between two sleeping event loops.
+ * Measures the cost of sending a message through a ring: `node bench/micro/micro-ring.ts [messages]`. It uses two
+ * threads and needs an otherwise idle machine. The reader polls without sleeping, so the result is the cost of the ring
+ * itself. The last output line measures a round trip between two sleeping event loops.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';
@@ -48,7 +48,7 @@ function echo(job: Job): void {
   const reader = new RingReader(job.there, null, MAX_MESSAGE);
   const writer = new RingWriter(job.back, new Doorbell(bells, 0), MAX_MESSAGE);
   let left = job.messages;
-  // The pending sleep does not keep this thread alive
+  // Keep the event loop alive with a timer, because the pending wait on the doorbell does not.
   const alive = setInterval(() => {}, 1000);
   bell.listen(() => {
     reader.drain((kind, buf, start, end) => {

@@ -1,11 +1,11 @@
 /**
- * Nanoseconds of the basic operations on memory: hash, find, insert, replace, remove, allocate, copy, compare; and the
- * longest pause while a table grows.
+ * Measures the basic memory operations in nanoseconds (hash, find, insert, replace, remove, allocate, copy, compare),
+ * and the longest pause while a table grows.
  *
  *   npx node bench/micro/micro-table.ts [keys] [value bytes]          defaults: 1000000 keys, 8 bytes
  *
- * Single thread, no warm-up beyond the repetitions; the best of several rounds counts. Random look-ups over a large
- * table are dominated by cache and TLB misses, look-ups among few hot keys show the code itself.
+ * It runs in a single thread, without a separate warm-up, and reports the best of several rounds. Random lookups in a
+ * large table are dominated by cache and TLB misses. Lookups among a few hot keys show the cost of the code itself.
  */
 
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
@@ -24,12 +24,12 @@ const arena = new Arena(createArenaMemory(Math.max(keys * (128 + valueBytes * 2)
 const table = new HashTable(arena, 16, 28);
 const hasher = new HalfSipHash(0x1b873593, 0x52dce729);
 const root = table.create();
-/** All keys, one after the other and not aligned, as in read buffers. */
+/** All keys, stored consecutively and unaligned, as they are in socket read buffers. */
 const text = Buffer.alloc(keys * (KEY_BYTES + 1) + 8);
 const hashes = new Int32Array(keys);
 const entries = new Int32Array(keys);
 const order = new Int32Array(keys);
-/** Uses the results, so that the compiler does not remove the measured code. */
+/** Accumulates the results, so that the compiler cannot eliminate the measured code. */
 let sink = 0;
 
 function keyStart(i: number): number {

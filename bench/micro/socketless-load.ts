@@ -1,4 +1,4 @@
-/** GET and SET for a dispatcher in this thread, without sockets. */
+/** Runs GET and SET through a dispatcher in the current thread, without sockets. */
 import type { Session } from '../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../src/engine/dispatch/executor.ts';
@@ -6,7 +6,7 @@ import { PipelineReader } from '../../src/engine/dispatch/pipeline-reader.ts';
 import type { ReplyWriter } from '../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../src/resp/request-reader.ts';
 
-/** The replies of this many commands leave together. */
+/** The simulated pipeline depth: the reply buffer is reset after this many commands. */
 const PIPELINE = 64;
 
 interface ServerDeps {
@@ -16,7 +16,7 @@ interface ServerDeps {
   readonly session: Session;
 }
 
-/** `count` commands in RESP. `key` gives the number of each key. */
+/** Returns `count` SET or GET commands encoded as RESP. `key` supplies the number of each key. */
 export function frames(set: boolean, count: number, key: () => number): Buffer {
   const parts: string[] = [];
   for (let i = 0; i < count; i++) {
@@ -28,7 +28,9 @@ export function frames(set: boolean, count: number, key: () => number): Buffer {
   return Buffer.from(parts.join(''), 'latin1');
 }
 
-/** The function that it returns runs a buffer of commands as a connection does, and returns nanoseconds per command. */
+/**
+ * Returns a function that executes a buffer of commands as a connection would, and returns the nanoseconds per command.
+ */
 export function pipelineRunner({ dispatcher, executor, reply, session }: ServerDeps): (buf: Buffer) => number {
   const pipeline = new PipelineReader(executor);
   const reader = new RequestReader();

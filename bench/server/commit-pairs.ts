@@ -1,10 +1,11 @@
 /**
- * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts). Servers and load share one core:
- * the server is then saturated, so its CPU time is work and not waking up.
+ * Compares the working tree with an earlier commit in alternating paired runs (paired-runs.ts). The servers and the
+ * load generator share one core, which keeps the server saturated, so its CPU time measures work and not wakeups.
  *
  *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 1] [--unpinned] [--sources]
  *
- * Both run as the bundle that users get. `--sources` runs src/main.ts, where imported constants are loaded from memory.
+ * Both versions run as the bundle that users install. `--sources` runs src/main.ts instead, in which imported constants
+ * are loaded from memory.
  */
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
@@ -26,7 +27,7 @@ const { values, positionals } = parseArgs({
 });
 if (positionals.length !== 1) throw new Error('name the commit to compare with');
 const [commit] = positionals;
-// Child processes inherit the core.
+// Pin this process to core 0. Child processes inherit the CPU affinity.
 if (!values.unpinned) execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', '0', String(process.pid)]);
 
 /** Builds the tree in `directory` if that is needed, and returns a function that starts its server. */

@@ -1,5 +1,6 @@
 /**
- * A program with embedded servers, for bench/server/footprint.ts. It is plain JavaScript, because loading TypeScript would count in its memory.
+ * Starts and closes embedded servers one after another, and prints their CPU time and memory for
+ * bench/server/footprint.ts. It is plain JavaScript, because loading TypeScript would add to the measured memory.
  *
  *   node bench/server/footprint-program.cjs PACKAGE_FILE SERVERS
  */

@@ -1,6 +1,6 @@
 /**
- * What Skein costs before it does any work: the start and the idle CPU of the program, beside Redis 8.8 and Valkey
- * 9.1, and the start of an embedded server. `npm run bench -- memory` has the size of an idle server.
+ * Measures Skein's fixed costs: the startup and idle CPU of the server, compared with Redis 8.8 and Valkey 9.1, and the
+ * startup of an embedded server. `npm run bench -- memory` measures the memory of an idle server.
  *
  *   npm run bench -- footprint [--starts 11] [--servers 1000]
  */
@@ -18,13 +18,13 @@ import { cpuMs } from '../support/process-use.ts';
 import { ResultPage } from '../support/result-page.ts';
 import { tableHead, tableLine } from '../support/run-options.ts';
 
-/** An idle server collects the garbage of its start after 20 s, and V8 collects once more some 10 s later. */
+/** An idle server collects its startup garbage after 20 s, and V8 collects again about 10 s later. */
 const SETTLE_MS = 35_000;
 const IDLE_MS = 10_000;
-/** With them the memory of V8 itself does not grow, so any growth is Skein's. */
+/** V8 flags that keep V8's own memory from growing, so that any growth is attributable to Skein. */
 const STEADY_ENGINE = ['--no-maglev', '--no-opt', '--max-semi-space-size=4'];
 
-/** What footprint-program.cjs prints. The lists have an element for each server. */
+/** The output of footprint-program.cjs. The arrays have one element per server. */
 interface Embedded {
   readonly beforeMb: number;
   readonly cpuMs: number[];

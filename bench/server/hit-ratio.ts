@@ -1,6 +1,6 @@
 /**
- * Measures how good eviction is: replays traces against Redis 8.8, Valkey 9.1 and Skein as caches with the same
- * `maxmemory`, and prints their shares of GETs that find the key. A miss is followed by a SET.
+ * Measures the quality of eviction. Replays access traces against Redis 8.8, Valkey 9.1 and Skein as caches with the
+ * same `maxmemory`, and prints their hit ratios. Each miss is followed by a SET.
  *
  *   npm run bench -- hit-ratio [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12mb]
  */
@@ -16,11 +16,14 @@ const POLICIES = ['lru', 'lfu', 'random']
 const KEYS = 300_000;
 const BATCH = 100;
 const VALUE = 'v'.repeat(100);
-/** Some of the keys of a cache are read in order, once: a report, a backup. */
+/**
+ * The `zipf-scan` trace simulates a report or backup: of every SCAN_EVERY requests, SCAN_KEYS read new keys
+ * sequentially, once each.
+ */
 const SCAN_EVERY = 20_000;
 const SCAN_KEYS = 10_000;
 
-/** Random numbers that are the same for all servers. */
+/** Returns a seeded random number generator, so that all servers get the same trace. */
 function randomFrom(seed: number): () => number {
   let state = seed;
   return () => {
@@ -54,11 +57,11 @@ const TRACES: Record<string, Trace> = {
     const popular = zipf(0.99, randomFrom(3));
     return (request) => (request % SCAN_EVERY < SCAN_KEYS ? KEYS + request : popular());
   },
-  // somewhat more keys than fit into the cache, always in the same order
+  // Cycle through slightly more keys than fit into the cache, always in the same order.
   loop: () => (request) => request % 100_000,
 };
 
-/** Returns the share of hits in the second half of the trace. */
+/** Replays a trace, and returns the hit ratio in its second half. */
 async function replay(client: RespClient, policy: string, trace: Trace, requests: number): Promise<number> {
   await client.must('FLUSHALL');
   await client.must('CONFIG', 'SET', 'maxmemory-policy', policy);

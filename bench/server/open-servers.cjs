@@ -1,5 +1,5 @@
 /**
- * Prints what each further embedded server takes while all are open, in MB, for bench/server/footprint.ts.
+ * Prints the memory in MB that each additional embedded server uses while all are open, for bench/server/footprint.ts.
  *
  *   node bench/server/open-servers.cjs PACKAGE_FILE
  */

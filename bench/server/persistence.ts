@@ -1,13 +1,13 @@
 /**
- * Measures the cost of durability, and compares Skein with the peers. The servers take turns in each round.
- * The report has medians and ratios of medians. For the fsync policies all servers run at the same time and are warmed
- * up before; the other parts start with an empty server.
+ * Measures the cost of durability in Skein, Redis and Valkey. The servers alternate within each round, and the report
+ * shows medians and ratios of medians. For the fsync policies, all servers stay running and are warmed up first. The
+ * other parts start with an empty server.
  *
  *   always, everysec   SET with 1, 50 and 500 clients
- *   snapshot           idle and while BGSAVE writes N keys: p99 and longest time of GET and SET, memory that the
- *                      snapshot needed
+ *   snapshot           p99 and maximum latency of GET and SET, idle and while BGSAVE writes N keys, and the
+ *                      extra memory that the snapshot needed
  *   zset               the same with one sorted set of N members
- *   load               time of a start that loads N keys: append-only file, RDB file
+ *   load               startup time with N keys, from an append-only file and from an RDB file
  *
  *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
  *     [--requests 200000] [--rounds 5] [--long-entries 3] [--quiet-seconds 5] [--probes 4]
@@ -39,7 +39,7 @@ interface Plan {
   readonly keys: number;
   readonly workers: number;
   readonly requests: number;
-  /** `rounds`: for the fsync policies. `longRounds`: for the parts that load all keys again. */
+  /** `rounds` applies to the fsync policies, and `longRounds` to the parts that reload all keys in each round. */
   readonly rounds: number;
   readonly longRounds: number;
   readonly quietMs: number;
@@ -89,7 +89,9 @@ const servers = ({ workers }: Plan): Server[] => [
 
 // ---- SET under a policy ----
 
-/** One client waits for each fsync, so it sends fewer requests in the same time. */
+/**
+ * The fraction of the requests that a single client sends, because it is slower: with `always` it waits for each fsync.
+ */
 const ALONE_SHARE = { always: 1 / 20, everysec: 1 / 4 };
 
 async function policyTable(plan: Plan, policy: 'always' | 'everysec'): Promise<string> {
@@ -201,9 +203,12 @@ async function loadMembers(server: ServerProcess, members: number): Promise<void
   client.close();
 }
 
-// ---- time of a start ----
+// ---- startup time ----
 
-/** Seconds that a start takes longer than one without data; seconds in the server's log; keys per ms by the log. */
+/**
+ * For each file format: the extra startup time compared with an empty server, the load time in the server's log, and
+ * keys per ms based on that logged time.
+ */
 const LOAD_COLUMNS = [
   ['AOF s', 2],
   ['AOF log s', 2],

@@ -1,6 +1,7 @@
 /**
- * Plants each limit in a running server, and checks that `skein tune --live` names it. It needs a quiet machine with
- * two cores or more and a temporary directory on a disk, takes about 80 seconds, and fails if a verdict is wrong.
+ * Induces each kind of bottleneck in a running server, and checks that `skein tune --live` identifies it. It needs an
+ * idle machine with at least two cores and a temporary directory on a disk, takes about 80 seconds, and fails if a
+ * diagnosis is wrong.
  *
  *   npm run bench -- limits [--only regex] [--verbose]
  */
@@ -28,7 +29,7 @@ interface Plant {
   readonly settings?: Partial<TrialSettings>;
   /** The arguments of CONFIG SET. */
   readonly config?: string;
-  /** A command that one more client repeats, with pauses of 10 ms. */
+  /** A command that an additional client repeats, with pauses of 10 ms. */
   readonly repeated?: string;
 }
 

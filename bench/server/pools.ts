@@ -1,12 +1,12 @@
 /**
- * Measures what pools of threads gain: the same work on one thread and on the pool, in turns, with all cores in both
- * cases.
+ * Measures the speedup from thread pools. The same work runs alternately on one thread and on the pool, with all cores
+ * available in both cases.
  *
- *   rewrite   BGREWRITEAOF with `workers 1`, which allows no helper, and with the default; idle, and beside a client
+ *   rewrite   BGREWRITEAOF with `workers 1`, which allows no helper, and with the default; idle, and with a client
  *   check     `skein check` of two RDB files of that data set
  *   migrate   `skein migrate --method scan` of large hashes, whose bytes differ between the servers
  *
- * The tools start no threads under `ulimit -v`, so a limit that they never reach gives the figures for one thread.
+ * The tools start no threads under `ulimit -v`, so the single-threaded runs set a limit that is too high to be reached.
  *
  *   npm run bench -- pools [--keys 3000000] [--hashes 2000] [--rounds 3]
  */
@@ -70,7 +70,7 @@ async function rewrites(hasPool: boolean): Promise<Record<string, number>> {
   if (hasPool) await client.must('CONFIG', 'SET', 'workers', 0);
   const isOver = async () => (await infoNumber(client, 'aof_rewrite_in_progress')) === 0;
   const rewrite = () => client.must('BGREWRITEAOF').then(() => waitUntil('the rewrite', isOver, undefined, 20));
-  // The first rewrite also syncs and removes the long journal.
+  // Do not measure the first rewrite, which also syncs and removes the large initial AOF.
   await rewrite();
   const idle = await secondsOf(rewrite);
   const key = () => `key:${String(Math.floor(Math.random() * keys)).padStart(12, '0')}`;

@@ -1,5 +1,5 @@
 /**
- * Measures the size of the journal after many transactions over several shards, and the time of a restart after a kill.
+ * Measures the AOF size after many cross-shard transactions, and the restart time after the server is killed.
  *
  *   npm run bench -- restart [--transactions 1000000] [--rounds 3]
  *     [--shards 1,2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
@@ -46,7 +46,7 @@ function transaction(n: number): Command[] {
 
 function* commandsOf(connection: number): Iterable<Command> {
   for (let n = connection; n < transactions; n += CONNECTIONS) yield* transaction(n);
-  // With everysec the peers can acknowledge a command before they have written it.
+  // Wait for the AOF, because with `everysec` Redis and Valkey can acknowledge a command before they have written it.
   yield ['WAITAOF', 1, 0, 0];
 }
 

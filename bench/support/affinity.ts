@@ -10,7 +10,7 @@ export function parseCpuList(list: string): number[] {
   });
 }
 
-/** Returns the points of a curve: the powers of two below `cores`, and `cores`. */
+/** Returns the core counts of a scaling curve: the powers of two below `cores`, and `cores` itself. */
 export function coreCounts(cores: number): number[] {
   return [...Array.from({ length: Math.ceil(Math.log2(cores)) }, (_, i) => 2 ** i), cores];
 }

@@ -4,10 +4,11 @@ import { promisify } from 'node:util';
 import { type Contender, cpuMicros } from './compare-servers.ts';
 
 export interface Load {
-  /** A test of redis-benchmark, or the name of `command`. */
+  /** The name of a built-in redis-benchmark test (`-t`), or a label if `command` is set. */
   readonly operation: string;
   /**
-   * The command to send, if it is no such test. `__rand_int__` is replaced by 12 digits, a random number below `keys`.
+   * A custom command to send instead of a built-in test. `__rand_int__` is replaced by a random 12-digit number below
+   * `keys`.
    */
   readonly command?: readonly string[];
   readonly pipeline: number;
@@ -28,8 +29,8 @@ export interface Sample {
 const run = promisify(execFile);
 
 /**
- * Runs redis-benchmark once. The keys are `key:` + 12 digits, 16 bytes, drawn at random from `load.keys`. `connection`:
- * further options for it, such as another port.
+ * Runs redis-benchmark once. Each key is `key:` plus a random 12-digit number below `load.keys`, 16 bytes in total.
+ * `connection` contains additional redis-benchmark options, such as another port.
  */
 export async function measure(
   contender: Contender,

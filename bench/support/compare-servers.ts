@@ -1,4 +1,4 @@
-/** The servers of a comparison: the peers and Skein with several numbers of workers, all up at the same time. */
+/** The servers of a comparison: Redis, Valkey and Skein with various worker counts, all running at the same time. */
 import { readFileSync } from 'node:fs';
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerProcess } from '../../test/support/server-process.ts';
@@ -28,7 +28,7 @@ export async function startContenders(
   for (const [name, command] of peers())
     contenders.push({ name, process: await ServerProcess.start({ command, options }) });
   for (const count of workers) {
-    // Workers that ended while other servers have their turn would lose their compiled code.
+    // Fix the worker count, because workers that exit while another server is measured would lose their optimized code.
     const own = { 'min-workers': count, workers: count };
     const process = await ServerProcess.start({ command: skein, options, skeinOptions: own });
     contenders.push({ name: `skein-${count}w`, process });
@@ -50,7 +50,7 @@ export function cpuMicros(pid: number): number {
   return (ticks * 1e6) / TICKS_PER_SECOND;
 }
 
-/** One number of INFO; null if the server does not have it. */
+/** Returns a numeric INFO field, or null if the server does not report it. */
 export async function infoNumber(server: ServerProcess, field: string): Promise<number | null> {
   const client = await server.connect();
   const info = String(await client.must('INFO', 'everything'));

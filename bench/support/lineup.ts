@@ -1,4 +1,6 @@
-/** Chooses the servers of a comparison from the command line, and starts them with the settings that users have. */
+/**
+ * Selects the servers of a comparison from the command line, and starts them with the default settings that users get.
+ */
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type StartOptions } from '../../test/support/server-process.ts';
 import type { Contender } from './compare-servers.ts';
@@ -14,8 +16,9 @@ export interface ServerSpec {
 }
 
 /**
- * Skein's default durability, for all servers. Automatic snapshots and rewrites are off: they would run during the turn
- * of another server, and the peers run them in child processes, whose CPU time is not counted.
+ * Skein's default durability, applied to all servers. Automatic snapshots and rewrites are disabled, because they would
+ * run while another server is measured, and because Redis and Valkey run them in child processes whose CPU time is not
+ * counted.
  */
 const DURABILITY: Options = {
   appendonly: 'yes',
@@ -28,7 +31,7 @@ const DURABILITY: Options = {
 export const SETTINGS_NOTE =
   'All servers have their default settings and `appendonly yes`, without automatic snapshots and rewrites.';
 
-/** A start may load a long journal, on a slow machine. */
+/** The timeout is long because a server may have to load a large AOF on a slow machine. */
 const START_TIMEOUT_MS = 900_000;
 
 /** The shard counts that published results compare. */
@@ -69,7 +72,10 @@ function withShards(spec: ServerSpec, counts: readonly number[] = SHARD_COUNTS):
   }));
 }
 
-/** Returns both peers, Skein with each of SHARD_COUNTS, and Skein with the fewest shards on each other Node.js. */
+/**
+ * Returns Redis and Valkey, Skein with each of SHARD_COUNTS, and Skein with the lowest shard count on each Node.js
+ * executable in `otherNodes`.
+ */
 export async function publishedServers(otherNodes: readonly string[] = []) {
   const [own, ...others] = (await skeinsOn(otherNodes)).map(([name, command]) => ({ name, command }));
   const onOthers = others.flatMap((spec) => withShards(spec, SHARD_COUNTS.slice(0, 1)));
@@ -79,7 +85,10 @@ export async function publishedServers(otherNodes: readonly string[] = []) {
   };
 }
 
-/** Builds the bundles. Returns the peers, then this tree with each shard count, then each commit likewise. */
+/**
+ * Builds the bundles. Returns the peers, followed by the working tree and then each `--commit`, both with every shard
+ * count.
+ */
 export async function chooseServers(values: LineupValues, defaultShards = SHARD_COUNTS): Promise<ServerSpec[]> {
   const shards = values.shards?.split(',').map((count) => positiveNumber('shards', count)) ?? defaultShards;
   const skeinOptions = { ...settingsOf(values.set), ...(values.workers ? { workers: values.workers } : {}) };
@@ -90,7 +99,7 @@ export async function chooseServers(values: LineupValues, defaultShards = SHARD_
   return [...peerSpecs(values.peers), ...builds.flatMap((build) => withShards({ ...build, skeinOptions }, shards))];
 }
 
-/** Returns how to start a server with its defaults, DURABILITY, and `options`, which take precedence. */
+/** Returns the start options of a server: its defaults, overridden by DURABILITY and then by `options`. */
 export function defaultStart({ command, skeinOptions }: Omit<ServerSpec, 'name'>, options: Options = {}): StartOptions {
   const settings = { skeinOptions, options: { ...DURABILITY, ...options }, hasDefaults: true };
   return { command, ...settings, startsOver: true, readyWithinMs: START_TIMEOUT_MS };
@@ -98,7 +107,7 @@ export function defaultStart({ command, skeinOptions }: Omit<ServerSpec, 'name'>
 
 export type RunningServer = ServerSpec & Contender;
 
-/** Starts the servers as `defaultStart` says, and removes them when `use` has settled. */
+/** Starts the servers with `defaultStart`, runs `use`, and removes the servers when `use` has settled. */
 export async function withServers<T>(
   specs: readonly ServerSpec[],
   options: Options,

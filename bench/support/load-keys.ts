@@ -83,7 +83,9 @@ class Load {
   }
 }
 
-/** A step that visits each number below `count` once, without visiting neighbours in sequence. */
+/**
+ * Returns a stride that is coprime to `count`, so that it visits every number below `count` once, in a scattered order.
+ */
 function coprimeStep(count: number): number {
   const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
   let step = Math.floor(count * 0.6180339887) | 1;

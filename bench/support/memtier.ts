@@ -1,4 +1,4 @@
-/** GET and SET by memtier_benchmark. */
+/** Runs GET and SET workloads with memtier_benchmark. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Workload } from '../../src/tools/tune/workload.ts';
@@ -6,7 +6,7 @@ import type { ServerProcess } from '../../test/support/server-process.ts';
 
 export const MEMTIER = 'memtier_benchmark';
 
-/** The line "Totals" of its report. */
+/** Parses the "Totals" line of a memtier_benchmark report. */
 export function totalsOf(report: string): { perSecond: number; p50Ms: number; p99Ms: number } {
   const [head, totals] = [/^Type .*/m, /^Totals .*/m].map(
     (line) => line.exec(report)?.[0].replaceAll(' Latency', '').split(/ +/) ?? [],
@@ -37,7 +37,7 @@ export async function fillByMemtier(server: ServerProcess, workload: Workload): 
   });
 }
 
-/** Runs the workload's mix of GET and SET for whole `seconds`, from one thread. */
+/** Runs the workload's mix of GET and SET from one thread. `seconds` must be an integer. */
 export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number) {
   const { mix, clients, pipeline } = workload;
   const ratio = `${mix['set']}:${mix['get']}`;

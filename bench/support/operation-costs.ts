@@ -15,16 +15,19 @@ export type LoadRun = {
 };
 
 type CountedRun = LoadRun & {
-  /** The share of V8's background threads in `cpuMicros`. */
+  /** The fraction of `cpuMicros` that V8's background threads used. */
   readonly compilerShare: number;
   readonly writesPerOperation: number;
-  /** One hold may cover several shards and several commands. NaN for a peer, and for commands that use no data. */
+  /**
+   * Latch acquisitions per command. One acquisition may cover several shards and several commands. NaN for Redis and
+   * Valkey, and for commands that access no data.
+   */
   readonly holdsPerCommand: number;
 };
 
-/** The medians of one server. The ratios are to the CPU time of the first server. */
+/** The medians of one server. The ratios are relative to the CPU time of the first server. */
 export type Costs = CountedRun & {
-  /** The median of the ratios within the rounds. */
+  /** The median of the per-round CPU time ratios. */
   readonly cpuRatio: number;
   /** The ratio in the first run of the warm-up. NaN for a peer, whose first run also warms up the client. */
   readonly coldCpuRatio: number;
@@ -32,14 +35,14 @@ export type Costs = CountedRun & {
   readonly isSteady: boolean;
 };
 
-/** A run is steady if V8's background threads have at most this share of its CPU time. */
+/** A run is steady if V8's background threads use at most this fraction of its CPU time. */
 const STEADY_COMPILER_SHARE = 0.05;
 const MAX_WINDOWS = 10;
 
 /**
- * Repeats `run` until `window` consecutive runs are steady, or for MAX_WINDOWS windows. Returns the CPU time of the
- * first run, too. The CPU time itself cannot tell when the server is warm: on a virtual machine it varies more from run
- * to run than it falls.
+ * Repeats `run` until `window` consecutive runs are steady, or for at most MAX_WINDOWS windows. Also returns the CPU
+ * time of the first run. The total CPU time cannot indicate when the server is warm, because on a virtual machine its
+ * noise between runs exceeds the improvement.
  */
 export async function warmUp(
   run: () => Promise<Pick<CountedRun, 'cpuMicros' | 'compilerShare'>>,
@@ -61,7 +64,7 @@ async function readCounts(server: ServerProcess) {
   return { holds, commands, writes: writeCalls(server.pid), compilerMs: compilerCpuMs(server.pid) };
 }
 
-/** Returns the costs of each server. `run` makes one run of the load. See `warmUp` for `warmWindow`. */
+/** Returns the costs of each server. `run` performs one run of the workload. See `warmUp` for `warmWindow`. */
 export async function measureCosts(
   servers: readonly RunningServer[],
   { rounds, warmWindow }: { readonly rounds: number; readonly warmWindow: number },
@@ -80,7 +83,7 @@ export async function measureCosts(
   };
   const warmUps = new Map<RunningServer, { first: number; isSteady: boolean }>();
   for (const server of servers) {
-    // The peers compile nothing, so one run is enough.
+    // Redis and Valkey have no JIT compiler, so one warm-up run is enough.
     if (server.command.kind === 'stock') await counted(server);
     else warmUps.set(server, await warmUp(() => counted(server), warmWindow));
   }

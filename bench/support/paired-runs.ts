@@ -10,7 +10,10 @@ import { loadKeys } from './load-keys.ts';
 import { percentile } from './reply-times.ts';
 import { tableHead, tableLine } from './run-options.ts';
 
-/** Two processes of the same code differ, too: V8 does not compile it the same way each time. */
+/**
+ * The servers are restarted after this many pairs, because even two processes of the same code differ: V8 does not
+ * optimize it the same way each time.
+ */
 const PAIRS_PER_START = 4;
 const DATA = { keys: 200_000, valueBytes: 3 };
 
@@ -28,7 +31,7 @@ async function warmUp(contender: Contender, loads: readonly Load[]): Promise<voi
   for (const load of loads) await measure(contender, { ...load, requests: Math.round(load.requests / 2) });
 }
 
-/** The pairs of each load. */
+/** Returns the measured pairs for each workload. */
 async function measurePairs(plan: Comparison, loads: readonly Load[], servers: ServerGroup): Promise<Pair[][]> {
   const pairs = loads.map((): Pair[] => []);
   let both: Contender[] = [];
@@ -56,7 +59,7 @@ function ratio(pairs: readonly Pair[], figure: keyof Sample): string {
   return `${median(ratios).toFixed(3)} (${percentile(ratios, 0.25).toFixed(2)} – ${percentile(ratios, 0.75).toFixed(2)})`;
 }
 
-/** A table of the other server ÷ the base: medians and quartiles. */
+/** Returns a Markdown table of the ratios of the other server to the base server, as medians and quartiles. */
 export async function compareInPairs(plan: Comparison): Promise<string> {
   const { requests } = plan;
   const loads: Load[] = [

@@ -1,4 +1,4 @@
-/** The servers that a benchmark sets side by side, each with its title. */
+/** The servers that a benchmark compares, each with its title. "Peers" are Redis and Valkey. */
 import { execFileSync } from 'node:child_process';
 import { referenceServer, type ServerCommand } from '../../test/support/server-command.ts';
 import { bundledSkein } from './run-options.ts';
@@ -18,7 +18,7 @@ export function peers(): Titled[] {
   });
 }
 
-/** Returns the package's server on this Node.js, and on each of these other executables of Node.js. */
+/** Returns the bundled Skein server on the current Node.js, and on each Node.js executable in `others`. */
 export async function skeinsOn(others: readonly string[] = []): Promise<Titled[]> {
   const skein = await bundledSkein();
   return [process.execPath, ...others].map((program) => [

@@ -1,4 +1,4 @@
-/** What a process uses, as Linux reports it. */
+/** Reads the resource usage of a process from Linux's /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 /** Returns the CPU time so far of the live threads whose names match `names`, by default of all. */
@@ -9,7 +9,7 @@ export function cpuMs(pid: number, names = /^/): number {
     try {
       if (names.test(read('comm'))) nanoseconds += Number.parseInt(read('schedstat'), 10);
     } catch (error) {
-      // The thread has ended since the directory was read.
+      // Ignore a thread that has exited since the directory was read.
       if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code!)) throw error;
     }
   }

@@ -1,10 +1,10 @@
-/** How long a client waits for its replies while the server does something else. */
+/** Measures client latency while the server does other work. */
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 
 /** Shortest time between two commands of a probe. */
 const PROBE_MS = 1;
 
-/** Round trips of commands on one connection, one at a time. */
+/** Sends commands one at a time on one connection until `stop`, and records each round-trip time in `times`, in ms. */
 export class Probe {
   times: number[] = [];
   private stopped = false;

@@ -1,6 +1,6 @@
 /**
- * Writes figures into the repository: the pages of bench/results, their charts, and the measured tables of the guides.
- * Only a run without options, of code that is committed, writes anything. Other runs only print.
+ * Writes benchmark results into the repository: the pages in bench/results, their charts, and the measured tables in
+ * the guides. Files are written only by a run without options on committed code. Other runs only print their results.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,10 @@ import { join } from 'node:path';
 import { PROJECT_DIRECTORY } from '../../test/support/server-command.ts';
 import { print } from './run-options.ts';
 
-/** Returns the commit of the code, or null if it has none. Documents do not count, because benchmarks change them. */
+/**
+ * Returns the short hash of HEAD, or null if the code has uncommitted changes. Changes to documents are ignored,
+ * because the benchmarks modify them.
+ */
 function cleanCommit(): string | null {
   const git = (...args: string[]) => spawnSync('git', args, { cwd: PROJECT_DIRECTORY, encoding: 'utf8' });
   const isClean = git('diff', '--quiet', 'HEAD', '--', ':!*.md', ':!bench/results').status === 0;
@@ -22,7 +25,10 @@ export const OUTPUT_VARIABLE = 'SKEIN_BENCH_OUTPUT';
 const COMMIT = cleanCommit();
 const WRITES = COMMIT !== null && process.argv.length <= 2;
 
-/** Returns the line that says what was measured, when and where. test/tidy/result-pages.test.ts knows its form. */
+/**
+ * Returns the line that states the commit, date and machine of a measurement. test/tidy/result-pages.test.ts checks its
+ * format.
+ */
 export function conditions(): string {
   const code = COMMIT === null ? 'Code that is not committed, so nothing is published' : `Commit ${COMMIT}`;
   const day = new Date().toISOString().slice(0, 10);
@@ -34,13 +40,13 @@ function keep(path: string, text: string): void {
   if (WRITES) writeFileSync(join(PROJECT_DIRECTORY, path), text);
 }
 
-/** A page of bench/results. Its lines are printed as they come, and written by `save`. */
+/** A page in bench/results. Its lines are printed as they are added, and written to the file by `save`. */
 export class ResultPage {
   private readonly name: string;
   private readonly files = new Map<string, string>();
   private text = '';
 
-  /** `name` is that of the file, and of the benchmark in `npm run bench`. */
+  /** `name` is both the file name and the benchmark's name in `npm run bench`. */
   constructor(name: string, title: string) {
     this.name = name;
     const options = process.argv.slice(2).map((word) => (/^[\w.,=/-]+$/.test(word) ? word : `'${word}'`));
@@ -66,7 +72,9 @@ export class ResultPage {
   }
 }
 
-/** Puts each text between `<!-- measured: its name -->` and `<!-- end -->` in a guide. Throws if a place is missing. */
+/**
+ * Inserts each text between `<!-- measured: its name -->` and `<!-- end -->` in a guide. Throws if a marker is missing.
+ */
 export function fillGuide(guide: string, texts: ReadonlyMap<string, string>): void {
   const path = `docs/guide/${guide}`;
   let document = readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');

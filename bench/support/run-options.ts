@@ -3,7 +3,7 @@ import { bundleServer } from '../../build/cached-build.ts';
 import { type ServerCommand, SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
 import type { Options } from '../../test/support/server-process.ts';
 
-/** Skein as the package has it. */
+/** Builds the server bundle that the package ships, and returns the command that starts it. */
 export async function bundledSkein(): Promise<ServerCommand> {
   return { ...SKEIN_FROM_SOURCE, args: [await bundleServer()] };
 }

@@ -24,7 +24,9 @@ export async function sendAll(server: ServerProcess, commands: Iterable<Command>
   }
 }
 
-/** Rewrites a journal that has grown large, so that a long benchmark does not fill the disk. Throws if that fails. */
+/**
+ * Rewrites the AOF if it has grown large, so that a long benchmark does not fill the disk. Throws if the rewrite fails.
+ */
 export function compactJournal(server: ServerProcess): Promise<void> {
   return withLink(server, async (link) => {
     let info = await askInfo(link, 'persistence');

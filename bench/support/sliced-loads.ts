@@ -1,8 +1,8 @@
 /**
- * Compares servers under loads that take turns in short slices. A virtual machine changes its speed within seconds, so
- * whole runs of the same server differ by a tenth and more. Here each server has its own redis-benchmark, which is
- * stopped and continued, and all meet the same changes. The connections stay open, so the figures are those of the
- * steady state. Latencies cannot be measured in this way.
+ * Compares servers by alternating between them in short time slices. The speed of a virtual machine changes within
+ * seconds, so complete runs of the same server differ by 10 % or more. Here each server has its own redis-benchmark
+ * process, which is paused and resumed with SIGSTOP and SIGCONT, so that all servers experience the same drift. The
+ * connections stay open, so the results describe the steady state. This method cannot measure latency.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,8 +15,8 @@ import type { Stats } from './taking-turns.ts';
 const SLICE_MS = 80;
 const SLICES_PER_ROUND = 5;
 /**
- * The first slices do not count. They open the connections, and V8 compiles the path of a command again for about ten
- * slices once the INFO of this file has come between the commands of the load.
+ * The number of initial slices that are discarded. They open the connections, and V8 reoptimizes the command path for
+ * about ten slices after this file's INFO calls start to interleave with the workload.
  */
 const OPENING_SLICES = 12;
 const ENDLESS_REQUESTS = 2 ** 31 - 1;
@@ -75,7 +75,7 @@ function statsOf(slices: readonly Slice[]): Stats {
 
 /**
  * Returns `thousandsPerSecond` and `cpuMicros` per request for each contender, as medians of the rounds. `connectionOf`
- * gives further options of redis-benchmark. The servers must be warm.
+ * supplies additional redis-benchmark options. The caller must warm up the servers first.
  */
 export async function measureInSlices<C extends Contender>(
   contenders: readonly C[],

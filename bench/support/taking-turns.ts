@@ -1,4 +1,4 @@
-/** Measures servers in turns, and shows the medians of their figures beside those of Redis 8.8. */
+/** Measures servers in rotation, and formats the medians of their results with ratios to Redis 8.8. */
 import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
 
 type Row = readonly (string | number)[];
@@ -9,7 +9,9 @@ export type Columns = readonly (readonly [string, number])[];
 /** Figures of a server in one round, by name. */
 export type Stats = Readonly<Record<string, number>>;
 
-/** Measures each server once per round. Each round starts with another server. Returns medians by server. */
+/**
+ * Measures each server once per round, starting each round with a different server. Returns the medians of each server.
+ */
 export async function alternate<S extends { readonly name: string }>(
   all: readonly S[],
   rounds: number,

@@ -1,5 +1,5 @@
 /**
- * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes about six minutes.
+ * Compares a Skein Raft group with an etcd cluster (Debian package: etcd-server). Takes about six minutes.
  *
  *   npm run bench -- raft [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
  *

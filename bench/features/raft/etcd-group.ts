@@ -9,7 +9,7 @@ import { TIMEOUT_MS, waitUntil } from '../../../test/support/wait-until.ts';
 import { GrpcConnection, withLength } from './grpc-connection.ts';
 import { MEMBERS, type MeasuredGroup, type ReadMode, type StoreClient, VALUE } from './measured-group.ts';
 
-/** Fields of PutRequest and RangeRequest. */
+/** Protobuf encodings of the fields of etcd's PutRequest and RangeRequest. */
 const KEY_FIELD = '\x0a';
 const VALUE_FIELD = `\x12${withLength(VALUE)}`;
 const SERIALIZABLE = '\x38\x01';

@@ -1,6 +1,6 @@
 /**
- * gRPC calls with small messages, one at a time, on a bare socket. With node:http2 a call costs the load generator
- * about 100 µs, which would take CPU away from etcd.
+ * A minimal gRPC client on a raw socket, for small messages and one call at a time. With node:http2, each call would
+ * cost the load generator about 100 µs and take that CPU time away from etcd.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -22,12 +22,12 @@ function frame(type: number, flags: number, stream: number, payload: Buffer): Bu
   return bytes;
 }
 
-/** For HPACK and protobuf, up to 126 bytes. */
+/** Prefixes a string of up to 126 bytes with its length in one byte, which is valid in both HPACK and protobuf. */
 export const withLength = (text: string): string => String.fromCharCode(text.length) + text;
 
 export class GrpcConnection {
   private readonly socket: net.Socket;
-  /** HPACK's dynamic table, the newest first. */
+  /** The values in HPACK's dynamic table, newest first. */
   private readonly sentValues: string[] = [];
   private stream = -1;
   private unread: Buffer = NOTHING;
@@ -50,7 +50,10 @@ export class GrpcConnection {
     return new GrpcConnection(socket);
   }
 
-  /** `message`: protobuf as latin1. */
+  /**
+   * Makes a unary call and resolves with the response message. `message` is the encoded protobuf request as a latin1
+   * string.
+   */
   call(path: string, message: string): Promise<Buffer> {
     if (this.socket.destroyed) return Promise.reject(new Error('connection closed'));
     const postByHttp = '\x83\x86';
@@ -93,7 +96,7 @@ export class GrpcConnection {
     if (stream !== this.stream) return;
     if (type === FRAME.data) this.message ??= payload.subarray(MESSAGE_HEAD_BYTES);
     else if (type === FRAME.reset || (type === FRAME.headers && (flags & FLAG.endStream) !== 0)) {
-      // a failed call has no message
+      // A failed call ends its stream without a response message.
       if (this.message === null) this.waiting?.reject(new Error('the gRPC call has failed'));
       else this.waiting?.resolve(this.message);
     }

@@ -1,4 +1,4 @@
-/** Many clients add 1 to the same key by reading and writing it. */
+/** Measures contention on a hot key, which many clients increment by read-modify-write. */
 import type { Command, RespClient } from '../../../test/support/resp-client.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
@@ -10,7 +10,7 @@ const CLIENTS = 100;
 const KEY = 'hot';
 const SCRIPT = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) + 1)";
 
-/** False: it was aborted. */
+/** One attempt to increment the key. Resolves to false if the transaction was aborted. */
 type Attempt = (client: RespClient) => Promise<boolean>;
 
 function optimistic(begin: Command): Attempt {
@@ -22,7 +22,7 @@ function optimistic(begin: Command): Attempt {
   };
 }
 
-/** Snapshots come last: after the first one the server keeps versions for all writes. */
+/** Snapshot transactions run last, because after the first one the server keeps versions for all writes. */
 const METHODS: Readonly<Record<string, Attempt>> = {
   script: async (client) => (await client.must('EVAL', SCRIPT, 1, KEY)) === 'OK',
   WATCH: optimistic(['WATCH', KEY]),

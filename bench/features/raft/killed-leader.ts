@@ -7,7 +7,10 @@ import { MEMBERS, type MeasuredGroup, type StoreClient } from './measured-group.
 const ATTEMPT_MS = 20;
 const WRITES_BEFORE = 100;
 
-/** Each attempt has its own connection, because a write that went to the dead leader may wait for seconds. */
+/**
+ * Retries a write until one succeeds, and returns the `performance.now()` of the first success. Each attempt uses its
+ * own connection, because a write that was forwarded to the dead leader may hang for seconds.
+ */
 async function firstWriteMs(group: MeasuredGroup, member: number): Promise<number> {
   const clients: StoreClient[] = [];
   const times: number[] = [];

@@ -1,4 +1,7 @@
-/** What the loads need of a group of three, and how a load is measured. */
+/**
+ * The interface through which the workloads use a three-member Skein or etcd group, and the function that measures a
+ * workload.
+ */
 import { cpuMicros } from '../../support/compare-servers.ts';
 import { percentile } from '../../support/reply-times.ts';
 import type { Stats } from '../../support/taking-turns.ts';
@@ -8,7 +11,10 @@ export const VALUE = 'sixteen-byte-val';
 
 export type ReadMode = 'log' | 'index' | 'lease' | 'stale' | 'after';
 
-/** One connection. A call rejects at an error, and a read also at another value than VALUE. */
+/**
+ * One client connection. A call rejects if the server reports an error, and a read also rejects if the value is not
+ * VALUE.
+ */
 export interface StoreClient {
   write(key: string): Promise<unknown>;
   read(key: string): Promise<unknown>;
@@ -24,12 +30,15 @@ export interface MeasuredGroup {
   leader(): Promise<number>;
   connect(member: number, mode: ReadMode): Promise<StoreClient>;
   kill(member: number): Promise<unknown>;
-  /** Returns when the member is back in the group. */
+  /** Restarts a killed member, and resolves when it has rejoined the group. */
   restart(member: number): Promise<unknown>;
   remove(): Promise<unknown>;
 }
 
-/** Each client repeats its operation for `seconds`. CPU is in µs per operation. */
+/**
+ * Runs each client's operation in a loop for `seconds`. Returns `rate` in operations per second, `servers` (the CPU
+ * time of all members) in µs per operation, and the latencies `p50` and `p99` in ms.
+ */
 export async function measure(
   { pids }: MeasuredGroup,
   clients: readonly (() => Promise<unknown>)[],

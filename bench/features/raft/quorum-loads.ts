@@ -1,4 +1,4 @@
-/** Reads and writes of single keys, the same for both servers. */
+/** Single-key read and write workloads, identical for Skein and etcd. */
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { MEMBERS, type MeasuredGroup, measure, type ReadMode } from './measured-group.ts';
@@ -12,7 +12,7 @@ export interface Effort {
 
 interface QuorumLoad {
   readonly name: string;
-  /** The share of reads. */
+  /** The fraction of operations that are reads. */
   readonly reads: number;
   readonly clients?: number;
   readonly mode?: ReadMode;
@@ -63,7 +63,10 @@ async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number):
   return stats;
 }
 
-/** Code that runs once per round needs many rounds until it is compiled, and a single client makes the most. */
+/**
+ * Warms up the JIT compiler. Code that runs once per Raft round needs many rounds before V8 optimizes it, and a single
+ * client produces the most rounds.
+ */
 export async function warmUp(group: MeasuredGroup, seconds: number): Promise<void> {
   for (const clients of [1, 50]) await runLoad(group, { name: 'warm-up', reads: 0.3, clients }, 2 * seconds);
 }

@@ -1,11 +1,11 @@
-/** The loads of applications.ts: what applications send, through ioredis and BullMQ. */
+/** The workloads of applications.ts: typical application traffic, sent through ioredis and BullMQ. */
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import type { Command } from '../../../test/support/resp-client.ts';
 
 /** The clients of one server. */
 export interface Application {
-  /** Works for about `ms`. Returns the latency of each operation in ms. Rejects if an operation fails. */
+  /** Runs the workload for about `ms`. Returns the latency of each operation in ms. Rejects if an operation fails. */
   run(ms: number): Promise<number[]>;
   close(): Promise<unknown>;
 }
@@ -13,9 +13,9 @@ export interface Application {
 export interface ApplicationLoad {
   readonly title: string;
   readonly appendfsync: 'everysec' | 'always';
-  /** The highest CPU ratio to Redis that is aimed at. */
+  /** The target: the maximum ratio of Skein's CPU time to Redis's. */
   readonly goal: number;
-  /** The number of runs in a window of the warm-up. */
+  /** The number of consecutive steady runs that end the warm-up (see `warmUp` in operation-costs.ts). */
   readonly warmWindow: number;
   /** Returns the commands that create the data of one id, so that no data set grows during the measurement. */
   data(id: number): Command[];
@@ -38,7 +38,7 @@ export const CLIENTS_NOTES = [
   `A run of BullMQ adds jobs from ${PRODUCERS} callers, and then processes them with a concurrency of ${WORKER_OPTIONS.concurrency}. Its p99 is the latency of \`add\`.`,
 ];
 
-/** Lets each caller repeat `call` for `ms`. Returns the latencies in ms. */
+/** Runs `call` in `callers` concurrent loops for `ms`. Returns the latencies in ms. */
 async function repeat(callers: number, ms: number, call: (caller: number) => Promise<unknown>): Promise<number[]> {
   const latencies: number[] = [];
   const endMs = performance.now() + ms;
@@ -53,7 +53,7 @@ async function repeat(callers: number, ms: number, call: (caller: number) => Pro
   return latencies;
 }
 
-/** Without reconnection a server that has died fails the benchmark. */
+/** Disables reconnection, so that the benchmark fails if a server crashes. */
 function connectionTo(port: number) {
   return { host: '127.0.0.1', port, retryStrategy: () => null };
 }
@@ -89,7 +89,7 @@ async function processJobs(port: number, names: readonly string[], jobs: number)
 
 function bullmq(...names: string[]): Clients {
   return {
-    // The scripts have much code, which V8 compiles gradually.
+    // Use a longer warm-up: BullMQ's Lua scripts are large, and V8 optimizes them gradually.
     warmWindow: 6,
     open(port) {
       const queues = names.map((name) => new Queue(name, { connection: connectionTo(port) }));

@@ -1,10 +1,10 @@
 /**
- * Measures what the loads of applications cost the server, through real clients and with the journal on.
+ * Measures the server's cost for application workloads, using real client libraries and with the AOF enabled.
  *
  *   npm run bench -- applications [--only <pattern>] [--rounds 5] [--seconds 0.8] [--keys 100000]
  *     [--shards 1,2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  *
- * `--only` is a regular expression for the titles of the loads. `--seconds` is the length of one run.
+ * `--only` is a regular expression that selects workloads by title. `--seconds` is the duration of one run.
  */
 import { parseArgs } from 'node:util';
 import { askInfo, withLink } from '../../../src/tools/tune/server-questions.ts';
@@ -53,7 +53,7 @@ const COLUMNS: Readonly<Record<string, (costs: Costs) => string>> = {
 
 function runOnce(server: ServerProcess, application: Application): Promise<LoadRun> {
   return withLink(server, async (link) => {
-    // INFO has a finer resolution than /proc, and includes the threads that have ended.
+    // Use INFO, which has a finer resolution than /proc and includes threads that have exited.
     const cpuMicros = async (): Promise<number> => {
       const info = await askInfo(link, 'cpu');
       return 1e6 * (Number(info.get('used_cpu_sys')) + Number(info.get('used_cpu_user')));

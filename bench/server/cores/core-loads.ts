@@ -1,24 +1,24 @@
-/** The loads of cores.ts. To measure another one, add it to LOADS. */
+/** The workloads of cores.ts. To measure another workload, add it to LOADS. */
 import { frameText } from '../../../src/resp/request-frame.ts';
 import { type PreparedLoad, sharePipelines } from '../../../src/tools/tune/prepared-load.ts';
 import type { Options } from '../../../test/support/server-process.ts';
 
 type Words = string[];
 
-/** What default settings are compared with. */
+/** The baselines with which Skein's default settings are compared. */
 export type Rival = 'one worker' | 'peer' | 'processes';
 
 export interface CoreLoad {
   readonly title: string;
   readonly pipeline: number;
-  /** Returns a random command of a client. `client` is 0 unless each has keys of its own. */
+  /** Returns a random command for a client. `client` is always 0 unless `hasOwnKeys` is set. */
   readonly draw: (client: number) => Words;
-  /** The commands that create its data. */
+  /** Returns the commands that create the workload's data. */
   readonly data: (clients: number) => Iterable<Words>;
   readonly hasOwnKeys?: boolean;
   readonly options?: Options;
   readonly hasReplica?: boolean;
-  /** The lowest ratios that are aimed at. */
+  /** The target: the minimum throughput ratio to each baseline. */
   readonly goal: Partial<Record<Rival, number>>;
 }
 
@@ -26,7 +26,7 @@ const KEYS = 190_000;
 const RANKED_MEMBERS = 100_000;
 const SET_MEMBERS = 2000;
 const VALUE = 'v'.repeat(16);
-/** So many commands are prepared. They use nearly all keys. */
+/** The number of pregenerated commands, which is enough to touch nearly all keys. */
 const PREPARED_COMMANDS = 2 * KEYS;
 const RATE_LIMITER = `local count = redis.call('INCR', KEYS[1])
 if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
@@ -35,7 +35,7 @@ return count`;
 const below = (limit: number): number => Math.floor(Math.random() * limit);
 const keyOf = (number: number): string => `key:${String(number).padStart(8, '0')}`;
 const anyKey = (): string => keyOf(below(KEYS));
-/** Key n has a probability of about 1 / n. */
+/** Returns a random key with a Zipf distribution: the probability of key n is roughly proportional to 1 / n. */
 const zipfKey = (): string => keyOf(Math.floor(KEYS ** Math.random()) - 1);
 const times = (count: number, words: () => Words): Words => Array.from({ length: count }, words).flat();
 
@@ -128,7 +128,7 @@ export function taggedLoad(clients: number): CoreLoad {
   };
 }
 
-/** Draws the requests of a load. */
+/** Pregenerates the request pipelines of a workload. */
 export function prepare({ pipeline, draw, hasOwnKeys }: CoreLoad, clients: number): PreparedLoad {
   const groups = hasOwnKeys ? clients : 1;
   const pipelinesOf = (group: number): string[] =>

@@ -1,12 +1,14 @@
 /**
- * What do the cores of this machine gain? The requests are made beforehand, so the server gets nearly all CPU time.
- * Default settings stand beside the peers, beside one worker, and beside a process for each core, which is the ceiling.
+ * Measures how throughput scales with the cores of this machine. The requests are pregenerated, so the server gets
+ * nearly all the CPU time. Skein's default settings are compared with Redis and Valkey, with one worker, and with one
+ * process per core, which is the upper bound.
  *
  *   npm run bench -- cores [--only <loads>] [--servers <servers>] [--rounds 5] [--seconds 1] [--clients <number>]
  *     [--also 'shards=16 connection-routing=even'] [--commit <commit>]
  *
- * `--only` and `--servers` are regular expressions for titles. `--also` adds Skein with these settings, and `--commit`
- * that of another commit. Both may be repeated. `--only curve` measures only the curve over the number of cores.
+ * `--only` and `--servers` are regular expressions that match titles. `--also` adds a Skein server with the given
+ * settings, and `--commit` adds the build of another commit. Both may be repeated. `--only curve` measures only the
+ * scaling by core count.
  */
 
 import { availableParallelism } from 'node:os';
@@ -28,17 +30,23 @@ import { compactJournal, sendAll } from '../../support/server-data.ts';
 import { type CoreLoad, LOADS, prepare, type Rival, taggedLoad } from './core-loads.ts';
 
 const CORES = availableParallelism();
-/** One thread of the generator sends what about this many workers can serve. */
+/** One load generator thread can saturate about this many workers. */
 const CORES_PER_LOAD_THREAD = 6;
-/** Each run has new connections. Skein gets this long to spread them, and to start workers. */
+/**
+ * Each run opens new connections. Skein gets this much time to distribute them and start workers before the measurement
+ * begins.
+ */
 const SETTLING_MS = 1000;
 const PEER_SETTLING_MS = 100;
-/** V8 compiles the code of each worker during this time. */
+/** The duration of the warm-up run, in which V8 optimizes each worker's code. */
 const WARM_MS = 5000;
 const RIVALS: readonly Rival[] = ['one worker', 'peer', 'processes'];
-/** The loads that get a curve over the number of cores. */
+/** The workloads for which scaling by core count is measured. */
 const CURVES = ['GET -P 128', 'SET -P 128', 'MSET of 5 -P 16'];
-/** A round of a curve is long on a large machine. Workers that ended meanwhile would lose their compiled code. */
+/**
+ * Keeps idle workers running. On a large machine a round is so long that workers would otherwise exit and lose their
+ * optimized code.
+ */
 const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 /** The loads of the chart, with their labels. */
 const CHARTED: Readonly<Record<string, string>> = {
@@ -100,7 +108,7 @@ async function chooseContenders(): Promise<Contender[]> {
 
 /** Starts one process of a contender, with the data of the load, and with its replica if the load has one. */
 async function startProcess(group: ServerGroup, contender: Contender, load: CoreLoad): Promise<ServerProcess> {
-  // A master that has dropped its replica would look fast.
+  // Disable the replica output buffer limit, because a master that disconnected its replica would appear faster.
   const options = { ...contender.options, ...load.options, 'client-output-buffer-limit': ['replica', 0, 0, 0] };
   const server = await group.start(defaultStart(contender, options));
   await sendAll(server, load.data(clients));
@@ -135,7 +143,8 @@ async function measure(generator: LoadGenerator, contenders: readonly Contender[
         const result = await generator.measure(targets, requests, settlingMs + ms, settlingMs);
         if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
         await Promise.all(servers.map(compactJournal));
-        // The threads of `io-threads` can go on spinning after a load, and would take a core from the next server.
+        // Suspend Redis and Valkey between runs, because their `io-threads` can keep spinning and take a core from the
+        // next server.
         if (isPeer) servers[0].signal('SIGSTOP');
         return result;
       };
@@ -149,7 +158,10 @@ async function measure(generator: LoadGenerator, contenders: readonly Contender[
   }
 }
 
-/** Returns the median of the rounds' ratios to the fastest contender of a kind, or a dash if there is none. */
+/**
+ * Returns the median of the per-round throughput ratios to the fastest contender of a kind, or a dash if there is no
+ * such contender.
+ */
 function ratioTo(kind: Rival, own: readonly Run[], contenders: readonly Contender[], all: Run[][]): string {
   const [best] = all
     .filter((_, i) => contenders[i].kind === kind)
@@ -157,7 +169,7 @@ function ratioTo(kind: Rival, own: readonly Run[], contenders: readonly Contende
   return best === undefined ? '–' : median(own.map((run, round) => run.perSecond / best[round].perSecond)).toFixed(2);
 }
 
-/** Returns the text of a goal, with a mark if the ratio is below it. A dash is below nothing. */
+/** Formats a goal, and marks it as missed if the ratio is below `min`. A dash (no measurement) is never marked. */
 function goalText(min: number, ratio: string, rival = 'default'): string {
   return `≥ ${min} × ${rival}${Number(ratio) < min ? ': **missed**' : ''}`;
 }
@@ -171,13 +183,13 @@ function cellOf(runs: readonly Run[]): string {
   return `${(perSecond / 1000).toFixed(0)}, ${p99Ms.toFixed(1)}, ${((perSecond * cpuMicros) / 1e6).toFixed(1)}`;
 }
 
-/** Returns the rate of the fastest contender whose title begins like this. */
+/** Returns the throughput of the fastest contender whose title starts with `name`. */
 function bestRate(name: string, contenders: readonly Contender[], all: Run[][]): number {
   const own = all.filter((_, i) => contenders[i].title.startsWith(name));
   return Math.max(...own.map((runs) => mediansOf(runs).perSecond));
 }
 
-/** Returns the row of `cross-shard ring` beside default settings. */
+/** Returns the table row that compares `cross-shard ring` with the default settings. */
 async function ringRow(generator: LoadGenerator, load: CoreLoad): Promise<string> {
   const usual: Contender = { title: '', kind: 'judged', command: await bundledSkein() };
   const [own, ring] = await measure(generator, [usual, { ...usual, skeinOptions: { 'cross-shard': 'ring' } }], load);
@@ -196,7 +208,7 @@ async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLo
       return { title, kind: 'peer', command, options: { 'io-threads': cores } };
     }),
   );
-  // All points take turns, so that a change in the machine's speed does not bend the curve.
+  // Alternate between all data points, so that drift in the machine's speed does not distort the curve.
   const all = await measure(generator, points, load);
   const rows = counts.map((_, row) => all.slice(row * servers.length, (row + 1) * servers.length));
   const about = `Skein has the default settings for its cores, and the peers have as many \`io-threads\`. The load may use all ${CORES} cores, and limits the rate when it is nearly always busy.`;
@@ -215,7 +227,10 @@ async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLo
   page.addChart(file, caption, lineChart(caption, lines, '{value}', conditions()));
 }
 
-/** Returns what a new server does one second after a load has begun in which each client keeps to one slot. */
+/**
+ * Starts a new server and a workload in which each client uses one slot. Returns, after one second, the number of
+ * serving workers and the fraction of commands that run on their shard's owner.
+ */
 async function afterOneSecond(generator: LoadGenerator): Promise<{ workers: number; atOwner: number }> {
   const load = taggedLoad(clients);
   const requests = prepare(load, clients);

@@ -10,10 +10,13 @@ type Write = (words: Int32Array, index: number, first: number, second: number) =
 
 const KEY = 'atomic writes';
 const [ALL, LATCHES] = [0, 1];
-/** The flags of a latch's sharers begin at its second cache line. */
+/** The index of a latch's first reader flag. The reader flags start at the latch's second cache line. */
 const FIRST_FLAG = SHARD.latch + 16;
 
-/** Returns true if a write releases a latch: a holder clears the latch's word, and a sharer its flag. */
+/**
+ * Returns true if an atomic write releases a latch: an exclusive holder clears the latch word, and a reader clears its
+ * flag.
+ */
 function isRelease(name: string, words: Int32Array, index: number, value: number): boolean {
   if (words.length !== SHARD.latch + LATCH_WORDS || value !== 0) return false;
   return name === 'exchange' ? index === SHARD.latch : name === 'store' && index >= FIRST_FLAG;

@@ -1,6 +1,6 @@
 /**
- * Counts what an operation costs apart from time: latches, atomic writes and write system calls. These counts carry
- * over to other machines, as far as contention does not change them.
+ * Counts the latch acquisitions, atomic writes and write system calls per operation. Unlike timings, these counts apply
+ * to other machines, except where contention changes them.
  *
  *   npm run bench -- counts [--operations 16000] [--shards 2,16] [--workers 1,2,8] [--commit <commit>]
  */
@@ -28,7 +28,10 @@ const LOADS = {
 const { values } = parseArgs({ options: { ...LINEUP_OPTIONS, operations: { type: 'string', default: '16000' } } });
 const perClient = Math.ceil(positiveNumber('operations', values.operations) / CLIENTS);
 
-/** Returns the totals of holds, latch acquisitions, atomic writes and write calls. */
+/**
+ * Returns four totals: `latch_holds` (acquisitions of a set of latches), acquisitions of individual latches, atomic
+ * writes, and write calls.
+ */
 async function readTotals(server: ServerProcess): Promise<number[]> {
   const reports = () => [...server.log().matchAll(/atomic writes (\d+) (\d+)\n/g)];
   const before = reports().length;
@@ -44,7 +47,7 @@ async function measure(server: ServerProcess, template: string): Promise<string>
     Array.from({ length: perClient }, operationSource(template, KEYS, client, CLIENTS)).flat(),
   );
   const run = () => Promise.all(commands.map((own) => sendAll(server, own, PIPELINE * parseTemplate(template).length)));
-  // The first run is not counted, because interpreted code holds latches much longer.
+  // Discard the first run, because code that V8 has not optimized yet holds latches much longer.
   await run();
   const before = await readTotals(server);
   await run();

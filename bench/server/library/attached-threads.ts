@@ -1,4 +1,4 @@
-/** The part of the benchmark about `attach()`: how reads scale from one thread to two, and what a write takes. */
+/** The `attach()` part of the library benchmark: how reads scale from one thread to two, and the cost of a write. */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
@@ -11,7 +11,10 @@ const READ_MS = 400;
 const WRITES = 3000;
 const MIN_SCALING = 1.7;
 
-/** Answers 'read' with its reads per µs, and 'write' and 'write together' with the µs per call. */
+/**
+ * The source of an attached thread. It replies to 'read' with its reads per µs, and to 'write' and 'write together'
+ * with the µs per call.
+ */
 const THREAD = `
 const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads');
 const { path, shared, count } = workerData;

@@ -8,7 +8,7 @@ import { DatabaseSync } from 'node:sqlite';
 import type { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 
-/** No account runs out of money within a run. */
+/** Large enough that no account runs out of money during a run. */
 export const INITIAL_BALANCE = 1_000_000_000;
 
 export type Durability = 'memory' | 'everysec' | 'always';

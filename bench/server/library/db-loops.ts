@@ -1,4 +1,4 @@
-/** The loops of the benchmark over `server.db`. stores.ts loads this module once for each server. */
+/** The benchmark loops for `server.db`. stores.ts loads a separate instance of this module for each server. */
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 
 export function loopsOf(db: Db) {

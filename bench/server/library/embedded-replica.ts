@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8 or
- * the client-side cache of node-redis, or asks Redis 8.8 or Valkey 9.1 for each request.
+ * `npm run bench -- embedded-replica`: measures an HTTP service with autocannon. The service reads from an embedded
+ * replica of Redis 8.8, reads from node-redis's client-side cache, or queries Redis 8.8 or Valkey 9.1 for each request.
  *
  *   --rounds 15    --seconds 0.3    --products 20000
  */
@@ -26,7 +26,10 @@ const { values: options } = parseArgs({
 });
 
 const [[REDIS, redisCommand], [VALKEY, valkeyCommand]] = peers();
-/** Each has a name, a kind of shop-service.ts, and the server with its data. The ratios refer to the first. */
+/**
+ * Each entry has a name, the `kind` argument for shop-service.ts, and the server that stores the data. Ratios are
+ * relative to the first entry.
+ */
 const SERVICES = [
   [`ioredis with ${REDIS}`, 'ioredis', redisCommand],
   [`ioredis with ${VALKEY}`, 'ioredis', valkeyCommand],
@@ -59,11 +62,11 @@ type Autocannon = (options: { url: string; connections: number; duration: number
 }>;
 
 const autocannon: Autocannon = createRequire(import.meta.url)('autocannon');
-/** A run ends with the first sample after its time. */
+/** The sampling interval of autocannon, which ends a run only at the first sample after its duration. */
 const SAMPLE_MS = 50;
 /**
- * V8 compiles for the first seconds of a load, and for longer the more code it runs. A service that runs for days is
- * past that.
+ * V8 optimizes code during the first seconds of a workload, and takes longer the more code runs. The warm-up excludes
+ * that phase, which a long-running service has completed.
  */
 const WARM_UP_SECONDS = 2.5;
 
@@ -108,8 +111,8 @@ async function measure(
 }
 
 /**
- * Returns the row of a service. Its ratios are taken within each round, so a change in the machine's speed between
- * rounds does not count.
+ * Returns the table row of a service. Its ratios are computed within each round, which cancels drift in the machine's
+ * speed between rounds.
  */
 function rowOf(name: string, rounds: Stats[], reference: Stats[]): string {
   const { perSecond, service, redis } = mediansOf(rounds);
@@ -131,7 +134,8 @@ const masters: ServerProcess[] = [];
 try {
   const path = await bundleLibrary();
   const services: Service[] = [];
-  // Each service has its own server. Otherwise the replica would take CPU for the writes of the others.
+  // Give each service its own server. Otherwise the embedded replica would spend CPU time applying the other services'
+  // writes.
   for (const [name, kind, command] of SERVICES) {
     const redis = await ServerProcess.start({ command });
     masters.push(redis);

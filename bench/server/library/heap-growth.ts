@@ -1,6 +1,6 @@
 /**
- * What a million keys add to the JavaScript heap and to a full collection. Each store is measured in a process of its
- * own, which runs this file.
+ * Measures how much a million keys add to the JavaScript heap and to the duration of a full garbage collection. Each
+ * store is measured in a separate process that runs this file.
  */
 import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
@@ -8,13 +8,14 @@ import { LRUCache } from 'lru-cache';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 
 const KEYS = 1_000_000;
-/** The first figures are taken with this many keys, when the code has been compiled. */
+/** The baseline is measured with this many keys, after the code has been optimized. */
 const FEW_KEYS = 1000;
-/** Few and many keys take turns, so that a change in the machine's speed hits both. */
+/** The measurements with few and with many keys alternate, so that drift in the machine's speed affects both. */
 const ROUNDS = 2;
 
 /**
- * Returns the MB of the heap, and the ms of the shortest full collection: other work on the machine only prolongs one.
+ * Returns the used heap in MB and the duration of a full garbage collection in ms. It takes the shortest of several
+ * collections, because other work on the machine can only lengthen one.
  */
 function heapState(): number[] {
   const pauses = Array.from({ length: 5 }, () => {
@@ -50,7 +51,7 @@ if (import.meta.main) {
   });
   const least = rounds[0].map((_, column) => Math.min(...rounds.map((round) => round[column])).toFixed(1));
   console.log(tableLine([name, ...least]));
-  // This also keeps the store alive until here.
+  // This check also keeps the store reachable during the measurements.
   if (store.get('user:0') === undefined) throw new Error('The store has lost a key');
   await server?.close();
 }

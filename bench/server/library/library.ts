@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with
- * JavaScript strings in and out. It measures the package as it is built.
+ * `npm run bench -- library`: compares the time per `server.db` call with other stores available to a Node.js program,
+ * with JavaScript strings as keys and values. It measures the built package.
  *
  *   --keys 300000    --rounds 21    --only skein,lru-cache
  */
@@ -17,7 +17,7 @@ import { heapRows } from './heap-growth.ts';
 import { STORES, type Store } from './stores.ts';
 
 const VALUE_BYTES = 64;
-/** Turns are short, so that a change in the machine's speed hits all stores alike. */
+/** Each run is short, so that drift in the machine's speed affects all stores equally. */
 const CALLS_PER_TURN = 60_000;
 const THREAD_ROUNDS = 5;
 
@@ -32,16 +32,14 @@ const count = Number(options.keys);
 const rounds = Number(options.rounds);
 const values = Array.from({ length: 1024 }, (_, i) => Buffer.alloc(VALUE_BYTES, `${i} `).toString());
 
-/**
- * Returns the keys in a random order. They are new strings, as those from a request are: V8 has no hash for them yet.
- */
+/** Returns random keys as newly created strings. Like strings parsed from a request, they have no cached hash in V8. */
 function randomKeys(calls: number): string[] {
   return Array.from({ length: calls }, () => Buffer.from(`user:${Math.floor(Math.random() * count)}`).toString());
 }
 
 async function microsPerCall(calls: number, run: (keys: string[]) => unknown): Promise<number> {
   const keys = randomKeys(calls);
-  // The keys leave the young generation, so that no store pays for moving them.
+  // Promote the keys out of the young generation first, so that no store pays for copying them.
   for (let i = 0; i < 2; i++) gc!({ type: 'minor' });
   const began = performance.now();
   await run(keys);
@@ -54,7 +52,7 @@ async function measure(store: Store): Promise<Stats> {
     if ((await store.getAll(keys)) !== calls * VALUE_BYTES) throw new Error(`${store.name} has lost values`);
   });
   const set = await microsPerCall(calls, (keys) => store.setAll(keys, values));
-  // A ratio within a turn varies less than one of two medians.
+  // Compute the ratio within the run, because it varies less than a ratio of two medians.
   return { get, set, setToGet: set / get };
 }
 

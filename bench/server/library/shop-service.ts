@@ -1,6 +1,6 @@
 /**
- * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to
- * its parent.
+ * The HTTP service from docs/guide/embedded-replica.md, with a selectable data source. It sends its port to the parent
+ * process.
  *
  *   node shop-service.ts <kind> <URL of Redis> <path of the built package> <number of products>
  */
@@ -16,7 +16,7 @@ type Fields = Record<string, string>;
 interface Store {
   get(key: string): string | null | Promise<string | null>;
   hgetall(key: string): Fields | Promise<Fields>;
-  /** Adds a like, and returns the product with it. */
+  /** Increments the product's likes, and returns the updated product. */
   like(key: string): Promise<unknown>;
 }
 
@@ -45,8 +45,8 @@ function client(): Store {
 }
 
 /**
- * Has node-redis keep the replies for `share` of the keys; the server tells it when one of them changes. It begins with
- * a full cache, as a service that has run for a while.
+ * Uses node-redis with a client-side cache for the fraction `share` of the keys, which the server invalidates when a
+ * key changes. The cache is prefilled, as in a service that has been running for a while.
  */
 async function cachingClient(share: number): Promise<Store> {
   const ids = Array.from({ length: Number(products) }, (_, id) => id);
@@ -57,12 +57,15 @@ async function cachingClient(share: number): Promise<Store> {
   return {
     get: (key) => redis.get(key),
     hgetall: (key) => redis.hGetAll(key),
-    // The cache has the old product until the write is answered. In a transaction both commands share a round trip.
+    // Read inside a transaction, because the cache holds the old product until the write is acknowledged. Both commands
+    // share one round trip.
     like: async (key) => (await redis.multi().hIncrBy(key, 'likes', 1).hGetAll(key).exec())[1],
   };
 }
 
-/** Copies the data into a Map once, and never asks Redis again. It shows what the requests cost without a store. */
+/**
+ * Copies the data into a Map once, and never queries Redis again. This shows the cost of the requests without a store.
+ */
 async function heap(): Promise<Store> {
   const redis = new Redis(url);
   const read = async (key: string) =>
@@ -87,7 +90,10 @@ const KINDS: Record<string, () => Store | Promise<Store>> = {
 };
 const store = await KINDS[kind]();
 
-/** The service chooses the id, because a load generator that builds each request anew would be the bottleneck. */
+/**
+ * Handles a request. The service chooses the random id itself, because a load generator that builds a different request
+ * each time would be the bottleneck.
+ */
 async function answer(route: string | undefined): Promise<unknown> {
   const id = Math.floor(Math.random() * Number(products));
   const key = `product:${id}`;

@@ -1,4 +1,4 @@
-/** The stores of the benchmark. Each has loops of its own, so that the compiler sees one store in each. */
+/** The stores of the library benchmark. Each has its own loops, so that every call site stays monomorphic for V8. */
 import { cpSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
@@ -15,7 +15,7 @@ export interface Store {
   readonly name: string;
   /** A slow store gets a thirtieth of the calls. */
   readonly isSlow?: boolean;
-  /** Sets the keys as fast as it can. */
+  /** Loads the initial keys by the store's fastest method. */
   fill(keys: string[], values: string[]): unknown;
   /** Gets one key after the other. Returns the total length of the values. */
   getAll(keys: string[]): number | Promise<number>;
@@ -24,14 +24,14 @@ export interface Store {
 }
 
 /**
- * Each server gets its own copy of the package. With a shared one V8 would compile the calls for both configurations,
- * as in no real program.
+ * Opens Skein from a private copy of the package. With a shared copy, V8 would optimize the calls for both
+ * configurations at once, which does not happen in a real program.
  */
 async function skein(name: string, directory: string, path: string, options: ServerOptions): Promise<Store> {
   cpSync(dirname(path), `${directory}-package`, { recursive: true });
   const copy = createRequire(import.meta.url)(join(`${directory}-package`, basename(path)));
   const server = await (copy.createServer as typeof createServer)({ port: false, ...options });
-  // The query makes it another module, for the same reason.
+  // The query string loads a separate instance of the module, for the same reason.
   const { loopsOf }: typeof import('./db-loops.ts') = await import(`./db-loops.ts?${basename(directory)}`);
   const { getAll, setAll } = loopsOf(server.db);
   return { name, fill: setAll, getAll, setAll, close: () => server.close() };
@@ -50,7 +50,7 @@ function lruCache(): Store {
   return { name: 'lru-cache', fill: setAll, getAll, setAll, close() {} };
 }
 
-/** Its writes are in one transaction and are not synced, which is its fastest way. */
+/** Opens lmdb in its fastest configuration: all writes in one transaction, without syncing. */
 function lmdb(path: string): Store {
   const db = openLmdb<string, string>({ path, encoding: 'string', noSync: true });
   const setAll = (keys: string[], values: string[]): void =>
@@ -103,7 +103,10 @@ async function ioredis([title, command]: Titled): Promise<Store> {
   };
 }
 
-/** By their names for `--only`. Each gets a path for its files, and that of the package. */
+/**
+ * The store factories, keyed by the names that `--only` accepts. Each receives a path for its files and the path of the
+ * built package.
+ */
 export const STORES: Record<string, (directory: string, packagePath: string) => Store | Promise<Store>> = {
   skein: (dir, path) => skein('server.db', dir, path, {}),
   journal: (dir, path) => skein('server.db with a journal (everysec)', dir, path, { dir, appendonly: true }),

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- transactions`: money transfers a second with `db.transaction()`, beside node:sqlite with equal
- * durability. It measures the package as it is built. The files are in TMPDIR, which must be on a disk and not a tmpfs.
+ * `npm run bench -- transactions`: compares money transfers per second in `db.transaction()` and node:sqlite at equal
+ * durability. It measures the built package. The files are created in TMPDIR, which must be on a disk and not a tmpfs.
  *
  *   --accounts 1000,100000    --rounds 5    --turn-ms 600
  */
@@ -22,7 +22,7 @@ const DURABILITIES: readonly (readonly [Durability, string])[] = [
   ['everysec', '`everysec`; WAL, `synchronous=NORMAL`'],
   ['always', '`always`; WAL, `synchronous=FULL`'],
 ];
-/** The event loop runs after each batch, so that a turn includes the work that a store defers. */
+/** The event loop runs after each batch, so that the measurement includes work that a store defers. */
 const TRANSFERS_PER_BATCH = 100;
 const CHECKED_ACCOUNTS = 1000;
 
@@ -65,16 +65,16 @@ function checkBalances({ name, bank, expected }: Contender): void {
     if (bank.balance(account) !== balance) throw new Error(`${name} has a wrong balance in account ${account}`);
 }
 
-/** Returns the median transfers a second, by the name of the contender. */
+/** Returns the median transfers per second, keyed by contender name. */
 async function compare(durability: Durability, accounts: number): Promise<Map<string, number>> {
   const packagePath = await bundleLibrary();
   const parent = mkdtempSync(join(tmpdir(), 'skein-transactions-'));
-  // A process can join only a server that has a journal.
+  // A process can join only a server that has an AOF.
   const roles = ROLES.filter((role) => durability !== 'memory' || role !== 'joined process');
   const contenders: Contender[] = [];
   try {
     for (const [at, name] of ([SQLITE, ...roles] as const).entries()) {
-      // The query gives each contender its own instance of the module, which V8 compiles separately.
+      // The query string gives each contender its own instance of the module, which V8 optimizes separately.
       const banks: typeof import('./banks.ts') = await import(`./banks.ts?${durability}-${accounts}-${at}`);
       const common = { directory: join(parent, String(at)), durability, accounts };
       const bank = name === SQLITE ? banks.openSqlite(common) : await banks.openSkein(common, name, packagePath);

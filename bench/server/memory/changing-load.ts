@@ -1,6 +1,6 @@
 /**
- * A changing load under `maxmemory 200mb`, with rewrites of the journal and a replica that syncs again and again. It
- * checks the rule of docs/guide/sizing.md.
+ * A changing workload under `maxmemory 200mb`, with AOF rewrites and a replica that resynchronizes repeatedly. It
+ * checks the sizing formula in docs/guide/sizing.md.
  */
 import type { RespClient } from '../../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
@@ -13,8 +13,8 @@ const MB = 2 ** 20;
 export const MAXMEMORY_MB = 200;
 const REPLICA_LIMIT_MB = 64;
 /**
- * Data; Node.js with one worker, large values, the journal and snapshots; snapshot-memory; the backlog and the
- * replica's output.
+ * The memory that the sizing formula allows. The terms are, in order: the data; Node.js with one worker, large values,
+ * the journal and snapshots; snapshot-memory; the replication backlog and the replica's output buffer.
  */
 export const RULE_MB = 1.4 * MAXMEMORY_MB + 180 + 50 + 2 * 25 + 0.3 * MAXMEMORY_MB + 1 + REPLICA_LIMIT_MB;
 /** At this rate each phase replaces most of the data. */
@@ -25,7 +25,7 @@ const SYNC_SECONDS = 110;
 
 type Command = (string | number)[];
 
-/** Each phase has the bytes of its values, and the command that writes number `n` of them. */
+/** Each phase has a value size in bytes, and a function that returns its `n`th write command. */
 const PHASES: readonly [bytes: number, write: (n: number, value: string) => Command][] = [
   [1000, (n, value) => ['SET', `string:${n}`, value]],
   [8000, (n, value) => ['RPUSH', `list:${n >> 8}`, value]],
@@ -49,7 +49,7 @@ async function writeForASecond(client: RespClient, second: number, nextNumber: (
 }
 
 interface SizeOverTime {
-  /** The master's resident size after each second, and its highest one. */
+  /** The master's resident size after each second. `peakMb` is its peak. */
   readonly residentMb: number[];
   readonly peakMb: number;
   readonly rewrites: number;
@@ -72,7 +72,8 @@ export async function sizeOverTime(command: ServerCommand, seconds: number): Pro
     const sizes: number[] = [];
     let written = 0;
     for (let second = 0; second < seconds; second++) {
-      // Either command is refused while a load or another rewrite runs; the totals show how many have happened.
+      // Ignore errors: either command can fail during loading or another rewrite. The INFO totals report how many took
+      // effect.
       if (second % REWRITE_SECONDS === REWRITE_SECONDS - 1) await client.call('BGREWRITEAOF');
       if (second % SYNC_SECONDS === 0)
         await replica.pipeline([

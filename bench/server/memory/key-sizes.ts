@@ -10,7 +10,10 @@ export interface KeyShape {
   command(n: number): Command;
 }
 
-/** The tables of all three servers grow in steps, so the result is the mean over one doubling. */
+/**
+ * The key counts at which memory is sampled. The hash tables of all three servers grow in steps, so the result is
+ * averaged over one doubling.
+ */
 const COUNTS = [70_000, 85_000, 100_000, 120_000];
 const BATCH = 5000;
 
@@ -39,7 +42,7 @@ export const KEY_SHAPES: readonly KeyShape[] = [
   },
 ];
 
-/** Empties the server, fills it with keys of this shape, and returns the bytes of one. */
+/** Empties the server, fills it with keys of this shape, and returns the mean bytes per key. */
 export async function bytesPerKey(client: RespClient, { command }: KeyShape): Promise<number> {
   await client.must('FLUSHALL', 'SYNC');
   const emptyBytes = await infoNumber(client, 'used_memory');

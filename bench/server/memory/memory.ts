@@ -1,5 +1,6 @@
 /**
- * Resident memory under loads that shift, bytes per key, and the size over time, beside Redis 8.8 and Valkey 9.1.
+ * Measures resident memory under changing workloads, bytes per key, and memory over time, compared with Redis 8.8 and
+ * Valkey 9.1.
  *
  *   npm run bench -- memory [--only idle,workers,users,cache,lists,drift,flush,huge,keys,time] [--minutes 6]
  *     [--node /path/of/another/node]
@@ -26,7 +27,10 @@ const isWanted = (name: string): boolean => values.only?.split(',').includes(nam
 const { peers: opponents, skeins } = await publishedServers(values.node);
 const page = new ResultPage('memory', 'Memory');
 
-/** These servers run one at a time, so they keep the automatic rewrites, which need memory too. */
+/**
+ * Enables automatic AOF rewrites, which also need memory. These servers run one at a time, so a rewrite cannot disturb
+ * another server.
+ */
 const REWRITES = { 'auto-aof-rewrite-percentage': 100 };
 
 async function resident(spec: ServerSpec, { options, skeinOptions, run }: ResidentLoad): Promise<string> {
@@ -77,7 +81,7 @@ async function keyTable(): Promise<void> {
   for (const server of servers) await server.remove();
 }
 
-/** The load is light, so the servers get it at the same time. */
+/** Measures memory over time. The workload is light, so all servers run it concurrently. */
 async function timeChart(): Promise<void> {
   const servers = [...opponents, { name: 'Skein', command: skeins[0].command }];
   const seconds = Math.ceil(60 * Number(values.minutes));

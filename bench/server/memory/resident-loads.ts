@@ -1,6 +1,6 @@
 /**
- * Loads that have made the process much larger than its data. Each returns resident MB, and works for Redis and Valkey,
- * too.
+ * Workloads that have caused the process to grow much larger than its data. Each returns resident sizes in MB, and also
+ * runs against Redis and Valkey.
  */
 import type { RespClient } from '../../../test/support/resp-client.ts';
 import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
@@ -16,7 +16,7 @@ export interface ResidentLoad {
   run(server: ServerProcess, client: RespClient): Promise<number[]>;
 }
 
-/** Skein collects the garbage of its start after 20 s. */
+/** Long enough for Skein to collect its startup garbage, which it does after 20 s. */
 const IDLE_MS = 25_000;
 const SETTLE_MS = 12_000;
 const CACHE = { maxmemory: '100mb', 'maxmemory-policy': 'allkeys-lru' };
@@ -26,7 +26,7 @@ async function residentAfter(server: ServerProcess, ms: number): Promise<number>
   return residentMb(server.pid);
 }
 
-/** Fills 24 lists in turn, which lie in different shards. */
+/** Fills and deletes 24 lists one after another. The lists are spread over different shards. */
 async function listsInTurn(client: RespClient): Promise<void> {
   const elements = Array.from({ length: 100 }, () => 'x'.repeat(8000));
   for (let list = 0; list < 24; list++) {
@@ -36,8 +36,8 @@ async function listsInTurn(client: RespClient): Promise<void> {
 }
 
 /**
- * Writes `bytesPerSize` of values of each size, and deletes all but one key in 25. So the slabs of each size stay in
- * use, nearly empty.
+ * Provokes fragmentation: writes `bytesPerSize` of values of each size, and deletes all but one key in 25, so the slabs
+ * of each size stay allocated but nearly empty.
  */
 async function driftingSizes(client: RespClient, bytesPerSize: number): Promise<void> {
   const BATCH = 500;
@@ -97,7 +97,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     goal: '≤ 260',
     options: { maxmemory: '100mb' },
     async run(server, client) {
-      // A build without jemalloc refuses this, and is measured without it.
+      // Ignore the error from a build without jemalloc, which is then measured without defragmentation.
       await client.call('CONFIG', 'SET', 'activedefrag', 'yes');
       await driftingSizes(client, 55e6);
       return [peakResidentMb(server.pid)];

@@ -1,6 +1,6 @@
 /**
- * Loads that redis-benchmark cannot make. Each is one whole run, and returns `thousandsPerSecond` and `p99Ms`. The
- * replies are known beforehand, so nothing is parsed.
+ * Workloads that redis-benchmark cannot generate. Each function performs one complete run, and returns
+ * `thousandsPerSecond` and `p99Ms`. The replies are known in advance, so they need no parsing.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -9,16 +9,16 @@ import type { ServerProcess } from '../../../test/support/server-process.ts';
 import { percentile } from '../../support/reply-times.ts';
 import type { Stats } from '../../support/taking-turns.ts';
 
-/** Bytes are used as soon as they are read, so all sockets share this buffer. */
+/** A read buffer shared by all sockets, which is safe because the bytes are consumed as soon as they are read. */
 const INPUT = Buffer.allocUnsafe(256 * 1024);
 
-/** A connection that knows which bytes it will get. */
+/** A connection that compares incoming bytes with an expected reply instead of parsing them. */
 class Line {
   private readonly socket: net.Socket;
   private expected = Buffer.alloc(0);
   private received = 0;
   private arrival = Promise.withResolvers<void>();
-  /** Is called after each read, with the number of the expected bytes that have come. */
+  /** Called after each read with the number of expected bytes received so far. */
   onProgress = (_bytes: number): void => {};
 
   private constructor(port: number) {
@@ -34,7 +34,7 @@ class Line {
     return lines;
   }
 
-  /** Sends `request` if there is one, and resolves when `reply` has come. Rejects if anything else comes. */
+  /** Sends `request`, if given, and resolves when `reply` has been received. Rejects on any other data. */
   expect(reply: Buffer<ArrayBuffer>, request?: Buffer): Promise<void> {
     [this.expected, this.received, this.arrival] = [reply, 0, Promise.withResolvers()];
     if (request !== undefined) this.socket.write(request);
@@ -59,10 +59,10 @@ function statsSince(beganMs: number, requests: number, timesMs: readonly number[
   return { thousandsPerSecond: requests / (performance.now() - beganMs), p99Ms: percentile(timesMs, 0.99) };
 }
 
-/** Each run has its own channel, because the server may still count the subscribers of the last one. */
+/** Each run uses a new channel, because the server may still count the subscribers of the previous run. */
 let channels = 0;
 
-/** One client sends `writes` pipelines of PUBLISH. The p99 is that of the time until one subscriber has a message. */
+/** One client sends `writes` pipelines of PUBLISH. The p99 is the delivery latency to the first subscriber. */
 export async function publish(server: ServerProcess, subscribers: number, pipeline: number, writes: number) {
   const [channel, text] = [`news:${channels++}`, 'sixteen-byte-msg'];
   const [publisher, ...listeners] = await Line.open(server, 1 + subscribers);
@@ -87,13 +87,16 @@ export async function publish(server: ServerProcess, subscribers: number, pipeli
   return stats;
 }
 
-/** Times RPUSH until a client in BLPOP has the element. The rate is that of pushes which take the median time each. */
+/**
+ * Measures the time from RPUSH until a client blocked in BLPOP receives the element. The reported rate is the
+ * reciprocal of the median time.
+ */
 export async function blockingPops(server: ServerProcess, pushes: number): Promise<Stats> {
   const [sink, pusher] = [await server.connect(), await server.connect()];
   const timesMs: number[] = [];
   while (timesMs.length < pushes) {
     const taken = sink.must('BLPOP', 'queue', 0);
-    // After two round trips of this client the other one is blocked.
+    // Make two round trips, so that the other client's BLPOP has blocked before the push.
     await pusher.must('PING');
     await pusher.must('PING');
     const beganMs = performance.now();

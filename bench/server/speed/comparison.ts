@@ -1,4 +1,4 @@
-/** What the tables of speed.ts share: the servers, the rounds, and the form of a row. */
+/** The parts that the tables of speed.ts share: the servers, the rounds and the row format. */
 import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
@@ -17,11 +17,11 @@ interface ComparisonOptions {
   readonly settings: Options;
 }
 
-/** A figure of the measurements, as a row shows it. */
+/** A measured metric and its display format. */
 interface Figure {
   readonly name: string;
   readonly digits: number;
-  /** Says which of the peers is the better one. */
+  /** Selects the better of the peers' values. */
   readonly best: (...values: number[]) => number;
 }
 
@@ -30,8 +30,9 @@ export const P99: Figure = { name: 'p99Ms', digits: 2, best: Math.min };
 export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
 
 /**
- * V8 compiles Skein's code during the first runs of a load. The peers get as many, because some loads make the data
- * grow. V8 counts calls, so loads with short runs, or with much code, ask for more.
+ * The number of warm-up runs, in which V8 optimizes Skein's code. The peers get the same number, because some workloads
+ * grow the data set. V8 optimizes by call count, so workloads with short runs or much code override this with a higher
+ * number.
  */
 const WARM_RUNS = 3;
 
@@ -53,7 +54,10 @@ export class Comparison {
     this.page.add('', `## ${title}`, '', about, '', tableHead(['', ...names, goals]));
   }
 
-  /** Adds a row. The first `opponents` of `results` are compared with the others. */
+  /**
+   * Adds a row. The first `opponents` results are the baselines, and the remaining results also show their ratio to the
+   * best baseline.
+   */
   addRow(
     title: string,
     results: readonly Stats[],
@@ -96,7 +100,7 @@ export class Comparison {
     for (const contender of contenders) for (let run = 0; run < runs; run++) await once(contender);
   }
 
-  /** Warms the contenders up, and measures whole runs in turns. Returns the medians of each. */
+  /** Warms up the contenders, then measures complete runs in rotation. Returns the medians of each contender. */
   async medians<C>(
     contenders: readonly C[],
     once: (contender: C) => Promise<Stats>,

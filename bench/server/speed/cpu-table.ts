@@ -1,6 +1,6 @@
 /**
- * The server's CPU time per command. Servers and load share one core: the server is then saturated, so its CPU time is
- * work and not waking up.
+ * Measures the server's CPU time per command. The servers and the load generator share one core, which keeps the server
+ * saturated, so its CPU time measures work and not wakeups.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -22,7 +22,9 @@ const SCRIPTS = {
   calls: `for i = 1, 15 do redis.call('HSET', KEYS[1], 'field' .. i, 'value'); redis.call('HGET', KEYS[1], 'field1') end`,
   computation: 'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(15)',
 };
-/** Its text differs each time, so no server can reuse what it has compiled. */
+/**
+ * redis-benchmark substitutes a random number into this source each time, so that no server can reuse compiled code.
+ */
 const LIBRARY = "#!lua name=small\nredis.register_function('number', function() return __rand_int__ end)";
 
 function evalsha(script: keyof typeof SCRIPTS): Partial<Load> {
@@ -60,7 +62,7 @@ const TLS_ROWS: readonly Row[] = [
   row('SET -P 16 over TLS', '', 160_000, { pipeline: 16 }),
 ];
 
-/** Gives a new server the data and the scripts that the rows use. */
+/** Loads the data and scripts that the rows use into a new server. */
 async function fill(server: ServerProcess): Promise<void> {
   await loadKeys({ port: server.port, ...DATA, order: 'scattered' });
   const client = await server.connect();
@@ -70,7 +72,7 @@ async function fill(server: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Runs `use` while this process, and all that it starts, have only their first core. */
+/** Runs `use` with this process and its new child processes pinned to the first allowed core. */
 async function onOneCore(use: () => Promise<void>): Promise<void> {
   const taskset = (...cores: string[]): string =>
     execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', ...cores, String(process.pid)], {
@@ -85,7 +87,7 @@ async function onOneCore(use: () => Promise<void>): Promise<void> {
   }
 }
 
-/** Measures rows on new servers with the settings of `optionsOf`, and notes their figures in `micros`. */
+/** Measures rows on new servers with the settings from `optionsOf`, and records their CPU times in `micros`. */
 function addRows(
   comparison: Comparison,
   rows: readonly Row[],
@@ -110,7 +112,7 @@ function addRows(
   });
 }
 
-/** Returns the µs of each server, by the titles of the rows. */
+/** Adds the CPU table. Returns each server's µs per command, keyed by row title. */
 export async function addCpuTable(comparison: Comparison): Promise<Map<string, number[]>> {
   const micros = new Map<string, number[]>();
   const [plain, secure] = [ROWS, TLS_ROWS].map((rows) => rows.filter(({ title }) => comparison.wants(`CPU: ${title}`)));

@@ -1,4 +1,4 @@
-/** How redis-benchmark reaches a server that may have been started with `tlsOptions`. */
+/** Connection options for redis-benchmark, for a server that may have been started with `tlsOptions`. */
 import type { Options } from '../../../test/support/server-process.ts';
 import { FILES } from '../../../test/support/tls-server.ts';
 import type { Contender } from '../../support/compare-servers.ts';

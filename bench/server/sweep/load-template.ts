@@ -16,8 +16,8 @@ export function parseTemplate(template: string): string[][] {
 }
 
 /**
- * Yields one random permutation of the numbers below `count` after the other. The requests are replayed many times, so
- * with independent draws LMOVE would drain each list that is a source more often than a destination.
+ * Yields an endless sequence of random permutations of the numbers below `count`. The requests are replayed many times,
+ * so with independent draws LMOVE would drain every list that is a source more often than a destination.
  */
 function* permutations(count: number, random: () => number): Generator<number, never> {
   const numbers = Array.from({ length: count }, (_, i) => i);
@@ -29,7 +29,10 @@ function* permutations(count: number, random: () => number): Generator<number, n
     }
 }
 
-/** Returns a function that draws the commands of a client's next operation. Throws if keys are fewer than clients. */
+/**
+ * Returns a function that generates the commands of a client's next operation. Throws if there are fewer keys than
+ * clients.
+ */
 export function operationSource(template: string, keys: number, client: number, clients: number): () => string[][] {
   if (keys < clients) throw new Error(`${clients} clients need at least ${clients} keys`);
   const random = seededRandom(client);

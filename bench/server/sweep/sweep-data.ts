@@ -18,7 +18,7 @@ const DOCUMENT = JSON.stringify(
   Object.fromEntries(range(30, (i) => [`field${i}`, [i, `some text ${i}`, Number((i / 7).toPrecision(14))]])),
 );
 
-/** Arguments that are too long for a template, as latin1 texts. */
+/** Arguments that are too long for a template, as latin1 strings. */
 export const CONSTANTS: ReadonlyMap<string, string> = new Map([
   ['$value', VALUE],
   ['$script', SCRIPT],
@@ -66,7 +66,10 @@ function* collections(n: string, numbers: readonly number[]): Iterable<Command> 
   yield ['ZADD', `lex:${n}`, ...numbers.flatMap((number) => [0, `m${number}`])];
 }
 
-/** The group of `pending:` has ten pending entries. The group of `jobs:` has read everything, and has none. */
+/**
+ * Creates the streams. The consumer group of `pending:` has ten pending entries. The group of `jobs:` is at the end of
+ * its stream and has none.
+ */
 function* streams(n: string, numbers: readonly number[]): Iterable<Command> {
   for (const [i, number] of numbers.entries()) {
     yield ['XADD', `x:${n}`, `${FIRST_ENTRY_MS + i}-0`, 'a', number, 'b', 'text'];

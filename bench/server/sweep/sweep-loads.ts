@@ -1,7 +1,8 @@
 /**
- * The loads of the sweep, as templates (load-template.ts) over the keys of sweep-data.ts. A load must be repeatable
- * without end, so a command that adds or removes something is paired with a command that undoes the change.
- * test/unit/tools/bench/sweep-loads.test.ts checks that, and that each data command has a load or a reason.
+ * The workloads of the sweep, as templates (load-template.ts) over the keys of sweep-data.ts. A workload must be
+ * repeatable indefinitely, so a command that adds or removes data is paired with a command that undoes the change.
+ * test/unit/tools/bench/sweep-loads.test.ts checks this, and checks that each data command has a workload or an entry
+ * in WITHOUT_LOAD.
  */
 
 /** The loads of each subset, in the order in which they run. */
@@ -260,7 +261,10 @@ export const SUBSETS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The data commands without a load, by reason. A name includes its subcommands, and `*` ends a prefix. */
+/**
+ * The data commands that have no workload, grouped by reason. A name includes its subcommands, and a trailing `*`
+ * matches any suffix.
+ */
 export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
   'Redis 8.8 does not have them': [
     'delifeq',

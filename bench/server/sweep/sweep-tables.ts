@@ -25,7 +25,10 @@ export function loadLine(specs: readonly ServerSpec[], { template, costs }: Swee
   return tableLine([...ratios, fixed(costs[0]?.cpuMicros, 1), writes, holds, `\`${template}\``]);
 }
 
-/** Returns the table of all loads, sorted by the highest ratio of this tree, which is the first Skein in `specs`. */
+/**
+ * Returns the table of all workloads, sorted by the worst CPU ratio of the working tree's build, which is the first
+ * Skein in `specs`.
+ */
 export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
   const tree = specs.find(({ command }) => command.kind === 'skein')?.command;
   const worst = ({ costs }: SweepRow): number =>
@@ -37,7 +40,10 @@ export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[
   ];
 }
 
-/** Returns a table with the means of each server. Each Skein is also compared with its build on the fewest shards. */
+/**
+ * Returns a table of each server's geometric means. Each Skein is also compared with the same build at the lowest shard
+ * count.
+ */
 export function meanTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
   const ratiosOf = (spec: ServerSpec) => rows.flatMap(({ costs }) => costs[specs.indexOf(spec)]?.cpuRatio ?? []);
   const shardsOf = (spec: ServerSpec): number => Number(spec.skeinOptions?.['shards'] ?? Number.POSITIVE_INFINITY);

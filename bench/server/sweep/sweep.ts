@@ -1,12 +1,12 @@
 /**
- * Measures the server's CPU time for every data command, in pipelines and with the journal on. Each server runs all
- * loads, as the server of an application runs many kinds of commands.
+ * Measures the server's CPU time for every data command, pipelined and with the AOF enabled. Each server process runs
+ * all workloads, because an application's server also runs many kinds of commands.
  *
  *   npm run bench -- sweep [--subset overview,hashes] [--only <pattern>] [--rounds 3] [--seconds 0.12] [--keys 1000]
  *     [--shards 2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  *
- * `--only` is a regular expression for the templates of sweep-loads.ts, which also names the subsets. `--seconds` is
- * the length of one run. `--workers 1 --shards 1,16,64` shows the cost of the shards alone.
+ * `--only` is a regular expression that selects templates from sweep-loads.ts, which also defines the subsets.
+ * `--seconds` is the duration of one run. `--workers 1 --shards 1,16,64` isolates the overhead of sharding.
  */
 import { parseArgs } from 'node:util';
 import { frameText } from '../../../src/resp/request-frame.ts';
@@ -51,7 +51,7 @@ function chooseTemplates(): string[] {
   return chosen;
 }
 
-/** Draws the pipelines of each client. A client uses each key equally often. */
+/** Pregenerates the pipelines of each client. A client uses each key equally often. */
 function prepare(template: string): PreparedLoad {
   const groups = Array.from({ length: CLIENTS }, (_, client) => {
     const draw = operationSource(template, keys, client, CLIENTS);
