@@ -3,14 +3,14 @@ import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
 
 /**
- * Tests of parts, which share their processes. Those that start programs are left out: a process that has reserved as
- * much memory as these tests do cannot fork. test/tidy checks that no other one does.
+ * Unit tests, which share their processes. Tests that spawn programs are excluded, because a process that has reserved
+ * as much memory as the unit tests do cannot fork. test/tidy checks that no included test spawns a program.
  */
 const PARTS = 'test/{tidy,unit}/**/!(*stock*|closed-servers|embedded-server).test.ts';
 
 /**
- * Tests of parts that take more than a few seconds each. They would double the time of `npm test`, so `.ci/run` has
- * them.
+ * Unit tests that take more than a few seconds each. They would double the duration of `npm test`, so `.ci/run` runs
+ * them instead.
  */
 const LARGE_PARTS = [
   'test/unit/commands/{bitfield,damaged-payloads,hash-field-expiry,keys-scan,large-data,list-move-many,repeated-draws}.test.ts',
@@ -28,7 +28,7 @@ const LARGE_PARTS = [
   'test/unit/tools/bench/sweep-loads.test.ts',
 ];
 
-/** Tests with servers that `npm test` runs. They are short, and need nothing but Node.js. */
+/** End-to-end tests that `npm test` runs. They are short, and need nothing but Node.js. */
 const QUICK = [
   'test/e2e/server/first-steps.test.ts',
   'test/e2e/checkers/{linearizability,list-append}.test.ts',
@@ -37,8 +37,8 @@ const QUICK = [
 ];
 
 /**
- * Tests with servers that `.ci/run` adds: some of each kind, chosen for what they cover in their time. `.ci/full` runs
- * the others, too.
+ * End-to-end tests that `.ci/run` adds: a few of each kind, chosen for their coverage relative to their duration.
+ * `.ci/full` also runs the remaining tests.
  */
 const BEFORE_MERGE = [
   'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files}.test.ts',
@@ -79,48 +79,48 @@ const BEFORE_MERGE = [
   'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
 ];
 
-/** These need packages that `npm install` does not bring (test/support/own-packages.ts). */
+/** These tests need packages that `npm install` does not install (see test/support/own-packages.ts). */
 const FRAMEWORKS = 'test/e2e/frameworks/*.test.ts';
 const TOOLCHAINS = 'test/e2e/toolchains/*.test.ts';
 
-/** Fault runs need a rate of operations, so CI does not run them beside other tests. */
+/** Fault runs need a minimum rate of operations, so CI does not run them concurrently with other tests. */
 const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
 
 /**
- * These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to
- * date.
+ * These files test the checkers rather than the server: each test plants a fault that must be detected. test/tidy
+ * checks that the source text which each fault replaces still exists.
  */
 const PLANTS =
   'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts';
 
-/** All hostile clients at once. It keeps both cores busy for half a minute, so it is a long run. */
+/** Runs all hostile clients at once. This keeps both cores busy for half a minute, so it is one of the long runs. */
 const ATTACKS = 'test/e2e/soak/attacks.test.ts';
 
-/** Crash tests are in both projects. */
+/** The global setup for crash tests, which exist in both the in-process projects and the projects with servers. */
 const TALLY = 'test/e2e/crash/tally-total.ts';
 
 const common = {
-  // Vite's module runner wraps every binding access and makes hot code about twice as slow; nothing is mocked by its
-  // loader
+  // Disable Vite's module runner, which wraps every access to an imported binding and makes hot code about twice as
+  // slow. The Node.js loader is not needed either, because no test mocks modules.
   experimental: { viteModuleRunner: false, nodeLoader: false },
   env: {
     SKEIN_ASSERT_LATCHES: 'yes',
-    // Once glibc has freed a large block it serves such blocks from its heap and zeroes them, which costs each
-    // in-process server 10 ms.
+    // Fix the mmap threshold. By default, once glibc has freed a large block, it serves such blocks from its heap and
+    // must zero them, which costs each in-process server 10 ms.
     GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
-    // Without it the process of each test file strips the types of all modules again.
+    // Without the compile cache, the process of each test file would strip the types of all modules again.
     NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/tests-code'),
   },
   setupFiles: ['test/support/property-seed.ts', 'test/support/save-compiled-code.ts'],
-  // planted faults are compiled by what Node.js itself strips types with, which it calls experimental
+  // Planted faults are compiled with Node.js's `stripTypeScriptTypes`, which emits an ExperimentalWarning.
   execArgv: ['--disable-warning=ExperimentalWarning'],
-  // A failure in CI is often known only by its message.
+  // Keep long values in assertion messages, because the message is often all that remains of a CI failure.
   chaiConfig: { truncateThreshold: 1500 },
   pool: 'forks' as const,
-  // some tests only wait: with two at a time on two cores a fifth of the time nobody has anything to do, with three a
-  // tenth and more
+  // Use more workers than cores, because some tests mostly wait. On two cores, the CPUs are idle a fifth of the time
+  // with two workers, and at least a tenth of the time with three.
   maxWorkers: 4,
-  // these end a test that hangs; a busy machine must not reach them
+  // These timeouts only terminate a test that hangs, so they must be long enough for a busy machine.
   testTimeout: 240_000,
   hookTimeout: 120_000,
 };
@@ -134,8 +134,8 @@ const withOwnPackages = (build: string) => ({
   ...withServers,
   globalSetup: [...withServers.globalSetup, 'test/support/own-packages.ts', `test/support/${build}.ts`],
 });
-// The files of these projects share the modules of their processes. The features are declared first, or their settings
-// would exist or not depending on the order of the files.
+// Test files in these projects share a process and its loaded modules. The features are declared first, because the
+// existence of their settings would otherwise depend on the order of the files.
 const inProcess = {
   ...common,
   isolate: false,

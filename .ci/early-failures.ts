@@ -1,6 +1,6 @@
 /**
- * A reporter of vitest for CI. It prints a failure at once. The default reporter does so at the end of the run, which
- * may be half an hour later, or never if the run is stopped.
+ * A vitest reporter for CI that prints each failure immediately. The default reporter prints failures at the end of the
+ * run, which may be half an hour later, or never if the run is killed.
  */
 import type { Reporter, TestCase } from 'vitest/node';
 

@@ -1,12 +1,14 @@
 /**
- * A reporter of vitest for CI. The timeout of a test cannot fire while the test blocks its thread, so the run would go
- * on until it is killed, and leave no report. This appends the name of such a file to the file that FAILURES_FILE
- * names, and ends the run.
+ * A vitest reporter for CI that detects stuck test files. A test's timeout cannot fire while the test blocks its
+ * thread, so the run would continue until it is killed, and leave no report. When a test file shows no activity for
+ * `SILENCE_MS`, this reporter appends its name to the file named by FAILURES_FILE and exits with status 1.
  */
 import { appendFileSync } from 'node:fs';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
 
-/** This exceeds the default timeouts of a test and its hooks together. A longer test must print its progress. */
+/**
+ * Longer than the default timeouts of a test and its hooks combined. A test that runs longer must print its progress.
+ */
 const SILENCE_MS = 12 * 60_000;
 
 export default class StuckFiles implements Reporter {
@@ -39,7 +41,7 @@ export default class StuckFiles implements Reporter {
   }
 
   private expectNews(file: TestModule, lastNews: string): void {
-    // The result of a last test can arrive after the end of its file.
+    // The result of a file's last test can arrive after `onTestModuleEnd`, and must not restart the timer.
     if (this.ended.has(file.id)) return;
     const giveUp = (): void => {
       appendFileSync(process.env['FAILURES_FILE']!, `stuck: ${file.relativeModuleId}, after ${lastNews}\n`);

@@ -1,6 +1,6 @@
 /**
- * A reporter of vitest for CI. An error that no test has caught fails the run, but is not in the JSON report. This
- * appends such errors to the file that FAILURES_FILE names, so that they stand in the last lines of the run.
+ * A vitest reporter for CI. An unhandled error fails the run, but is missing from the JSON report. This reporter
+ * appends such errors to the file named by FAILURES_FILE, so that they appear in the summary at the end of the run.
  */
 import { appendFileSync } from 'node:fs';
 import type { Reporter } from 'vitest/node';

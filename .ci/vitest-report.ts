@@ -1,8 +1,8 @@
 /**
- * Reads a JSON report of vitest for CI: `node .ci/vitest-report.ts FILE EXIT-STATUS DIRECTORY`. Appends to three files
- * in DIRECTORY: the numbers of passed, failed and skipped tests to `counts`, the failed tests to `failures`, and the
- * seconds of each test file to `files`. A skipped test counts as failed, because CI installs all that a test can need.
- * Only the outside data may be missing.
+ * Summarizes a vitest JSON report for CI: `node .ci/vitest-report.ts FILE EXIT-STATUS DIRECTORY`. Appends to three
+ * files in DIRECTORY: the numbers of passed, failed and skipped tests to `counts`, the failed tests to `failures`, and
+ * the duration of each test file in seconds to `files`. A skipped test counts as failed, because CI installs everything
+ * that tests need. The only exception is a test that is skipped because the external test data is missing.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -22,7 +22,7 @@ for (const { name, status, message, assertionResults, startTime, endTime } of re
   if (bad.length < others.length) console.log(`${file}: ${others.length - bad.length} ${WITHOUT_DATA}`);
   for (const test of bad)
     failures.push(`${test.status}: ${file}: ${test.fullName}\n${test.failureMessages?.[0] ?? ''}`);
-  // A file that cannot be loaded fails without a test of its own.
+  // A test file that cannot be loaded fails without containing a failed test.
   if (status === 'failed' && bad.length === 0) failures.push(`failed: ${file}\n${message}`);
   append('files', `${((endTime - startTime) / 1000).toFixed(1)} s: ${file}`);
 }

@@ -1,8 +1,8 @@
 /**
- * The site of the documents: `npm run docs` writes it into docs/.vitepress/dist.
+ * Configures the documentation site. `npm run docs` builds it into docs/.vitepress/dist.
  *
- * Every Markdown file of the project is a page, at the path that it has in the repository and in the package. So the
- * same relative links work in all three, also those that leave docs/.
+ * Every Markdown file of the project becomes a page, at the same path as in the repository and in the npm package. The
+ * same relative links therefore work in all three places, including links that point outside docs/.
  */
 import { cpSync, globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -11,20 +11,24 @@ import { type DefaultTheme, defineConfig, type MarkdownRenderer, type Plugin } f
 import { anchorOf, deadLinks } from './links.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
-/** The files beside the pages that documents link to. */
+/** Files other than pages that the documents link to. They are copied into the built site. */
 const ATTACHMENTS = ['skein.conf', 'bench/results/*.{svg,webp}'];
-/** The search finds only the pages for users, so that "snapshot" does not lead to a README of the sources. */
+/**
+ * The pages that the site search indexes. Only user documentation is included, so that a search for "snapshot" does not
+ * lead to a README in the source tree.
+ */
 const SEARCHED = /^(README|SECURITY|docs\/(guide|reference)\/.*)\.md$/;
 
-// VitePress bundles this file with all that it imports. A computed path keeps the server out of that bundle.
+// VitePress bundles this file with all its static imports. Importing by a computed path keeps the server code out of
+// that bundle.
 const { REFERENCES }: typeof import('./references.ts') = await import(
   pathToFileURL(join(import.meta.dirname, 'references.ts')).href
 );
 
-/** A README is the first page of its directory, as it is in a repository. */
+/** Maps README.md to index.md, so that a README is the index page of its directory, as in a repository browser. */
 const asIndex = (path: string): string => path.replace(/(^|\/)README\.md(?=$|#)/, '$1index.md');
 
-/** Returns the headings and the tables of docs/README.md, which is the only list of pages. */
+/** Builds the sidebar from the headings and tables of docs/README.md, which is the only list of pages. */
 function sidebar(): DefaultTheme.SidebarItem[] {
   const sections = readFileSync(join(PROJECT, 'docs/README.md'), 'utf8').split(/^## /m).slice(1);
   return sections.map((section) => {
@@ -38,7 +42,8 @@ function sidebar(): DefaultTheme.SidebarItem[] {
 }
 
 /**
- * Replaces each `<!-- reference: name -->` with its text, and drops the other comments, which would show without HTML.
+ * Replaces each `<!-- reference: name -->` with the generated reference. Removes all other HTML comment lines, which
+ * would be rendered as text because HTML is disabled.
  */
 function withReferences(source: string): string {
   return source.replace(/^<!-- (?:reference: (.*)|.*) -->$/gm, (comment, name?: string) => {
@@ -60,13 +65,16 @@ function adaptMarkdown(markdown: MarkdownRenderer): void {
   });
 }
 
-/** Each page imports Vue, which the pages outside of docs/ would not find. */
+/**
+ * Resolves Vue from docs/node_modules. Every compiled page imports Vue, and pages outside docs/ could not resolve it
+ * otherwise.
+ */
 const VUE_FOR_ALL_PAGES: Plugin = {
   name: 'vue for all pages',
   enforce: 'pre',
   resolveId(id, _, { ssr }) {
     if (!/^vue(\/|$)/.test(id)) return null;
-    // The code that renders the pages runs in docs/, and imports it there.
+    // The server-side rendering code runs in docs/, so it can import Vue as an external module.
     return ssr ? { id, external: true } : this.resolve(id, join(PROJECT, 'docs/README.md'));
   },
 };
@@ -78,7 +86,7 @@ export default defineConfig({
   cacheDir: join(PROJECT, 'node_modules/.cache/vitepress'),
   vite: { plugins: [VUE_FOR_ALL_PAGES] },
   rewrites: asIndex,
-  // The pages must look the same in a repository, which knows none of VitePress's additions to Markdown.
+  // Disable VitePress's Markdown extensions, because the pages must look the same in a repository browser.
   markdown: {
     html: false,
     attrs: false,
@@ -87,7 +95,7 @@ export default defineConfig({
     anchor: { slugify: anchorOf },
     config: adaptMarkdown,
   },
-  // Without this the browser asks for /favicon.ico.
+  // An empty icon prevents the browser from requesting /favicon.ico.
   head: [['link', { rel: 'icon', href: 'data:,' }]],
   themeConfig: {
     nav: [
@@ -107,7 +115,7 @@ export default defineConfig({
   },
   buildEnd({ outDir, site }) {
     for (const path of globSync(ATTACHMENTS, { cwd: PROJECT })) cpSync(join(PROJECT, path), join(outDir, path));
-    // VitePress checks only that a page exists. It looks at no anchor, attachment or entry of the navigation.
+    // VitePress checks only that a linked page exists. It does not check anchors, attachments or navigation entries.
     const dead = deadLinks(outDir, site.base);
     if (dead.length > 0) throw new Error(`The site has dead links:\n${dead.join('\n')}`);
   },

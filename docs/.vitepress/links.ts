@@ -1,8 +1,8 @@
-/** The anchors of headings, and the check of all links in a built site. */
+/** Computes heading anchors, and checks all links in a built site. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Returns the anchor that GitHub gives a heading. VitePress's own differs for `_`, `.` and `'`. */
+/** Returns the anchor that GitHub generates for a heading. VitePress's default differs for `_`, `.` and `'`. */
 export function anchorOf(heading: string): string {
   return heading
     .toLowerCase()
@@ -14,8 +14,9 @@ const valuesOf = (html: string, attribute: RegExp): string[] =>
   Array.from(html.matchAll(attribute), ([, text]) => text);
 
 /**
- * Returns "page: link" for each link or picture whose file or anchor is not in the directory. Links to other sites are
- * not followed. `base` is the path at which the directory will be served, with a slash at both ends.
+ * Returns "page: link" for each link or image whose target file or anchor does not exist in `directory`. Links to other
+ * sites are not checked. `base` is the URL path at which the directory will be served, with a leading and a trailing
+ * slash.
  */
 export function deadLinks(directory: string, base = '/'): string[] {
   const files = new Set(globSync('**/*.*', { cwd: directory }).map((path) => base + path.replaceAll('\\', '/')));

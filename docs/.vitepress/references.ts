@@ -1,4 +1,4 @@
-/** The references of commands and settings as Markdown, made from the tables that the server itself uses. */
+/** Generates the command and settings references as Markdown, from the tables that the server itself uses. */
 
 import { marksOf } from '../../build/generate/settings-doc.ts';
 import type { Setting } from '../../src/config/setting.ts';
@@ -11,7 +11,9 @@ import { COMMANDS } from '../../src/features/list.ts';
 import { type Argument, syntaxOf } from '../../src/tools/cli/command-syntax.ts';
 import { anchorOf } from './links.ts';
 
-/** No title is also the name of a command, which would have the same anchor. */
+/**
+ * The section title of each command group. A title must not equal a command name, because their anchors would collide.
+ */
 export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   string: 'Strings',
   hash: 'Hashes',
@@ -36,7 +38,9 @@ export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   cluster: 'Clusters',
 };
 
-/** Escapes what Markdown would interpret, such as the stars of `O(N*M)`. Text between backticks stays code. */
+/**
+ * Escapes characters that Markdown would interpret, such as the asterisk in `O(N*M)`. Code spans are left unchanged.
+ */
 export function escaped(text: string): string {
   return text.replace(/`[^`]*`|[\\*_[\]<>~&{}]/g, (found) => (found.length === 1 ? `\\${found}` : found));
 }
@@ -96,13 +100,13 @@ function settingReference(): string {
   const sections = [...SETTING_THEMES].flatMap(([title, all]) => {
     const settings = all.filter(({ isHidden }) => !isHidden);
     const links = settings.map(({ name }) => `[${escaped(name)}](#${anchorOf(name)})`);
-    // A title alone could take the anchor of a setting, as "Raft" would.
+    // The prefix keeps a title such as "Raft" from colliding with the anchor of a setting.
     return [`## Settings: ${title}`, links.join(' · '), ...settings.flatMap(settingEntry)];
   });
   return sections.join('\n\n');
 }
 
-/** What `<!-- reference: name -->` stands for in a page. */
+/** Maps each name in a `<!-- reference: name -->` placeholder to the function that generates its content. */
 export const REFERENCES: Readonly<Record<string, () => string>> = {
   commands: commandReference,
   settings: settingReference,

@@ -7,7 +7,7 @@ export type Facts = Record<string, unknown>;
 
 const sorted = (items: Reply): Reply[] => [...(items as Reply[])].sort();
 
-/** The machine-readable facts of one entry of COMMAND INFO (RESP3). */
+/** Adds the machine-readable properties of one COMMAND INFO entry (RESP3) and of its subcommands to `byName`. */
 function infoFacts(info: Reply[], byName: Map<string, Facts>): void {
   const [name, arity, flags, first, last, step, acl, tips, keys, subcommands] = info;
   byName.set(name as string, {
@@ -25,7 +25,7 @@ function infoFacts(info: Reply[], byName: Map<string, Facts>): void {
   for (const subcommand of subcommands as Reply[][]) infoFacts(subcommand, byName);
 }
 
-/** Maps become objects, so that differences print well. */
+/** Converts maps to plain objects recursively, so that assertion diffs are readable. */
 function plainOf(reply: Reply): unknown {
   if (reply instanceof Map) return Object.fromEntries([...reply].map(([key, value]) => [key, plainOf(value)]));
   return Array.isArray(reply) ? reply.map(plainOf) : reply;
@@ -70,7 +70,7 @@ export async function allFacts(
   return byName;
 }
 
-/** Returns the same facts for Skein. */
+/** Returns the result of `allFacts` for an in-process Skein server. */
 export function ownFacts(names: string[]): Promise<Map<string, Facts>> {
   const server = new InProcess();
   server.run('HELLO', 3);

@@ -1,6 +1,7 @@
 /**
  * Compares COMMAND INFO and COMMAND DOCS of every command with Redis 7.0: arity, flags, keys, ACL categories, tips,
- * versions and argument structure. The descriptions are our own. `REDIS_7_2` lists where Redis 7.2 differs.
+ * versions and argument structure. Descriptions are not compared, because Skein has its own wording. `REDIS_7_2` lists
+ * the properties in which Redis 7.2 differs.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/features/list.ts';
@@ -69,7 +70,7 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   hset: ['arguments'],
   hscan: ['arguments'],
   hmset: ['arguments'],
-  // Subscriptions need memory, so they are refused over maxmemory.
+  // Subscriptions allocate memory, so these commands fail with OOM when `maxmemory` is exceeded.
   subscribe: ['flags'],
   ssubscribe: ['flags'],
   psubscribe: ['arguments', 'flags'],

@@ -33,7 +33,7 @@ function overLines(pattern: string | RegExp, flags: string): RegExp {
   return new RegExp(pattern, `${pattern.flags}m${flags}`);
 }
 
-/** Returns the first line of the test whose braces are open at `offset`, or whose expected result stands there. */
+/** Returns the first line of the Tcl test whose body or expected result contains `offset`. Throws if there is none. */
 function enclosingTest(text: string, offset: number): string {
   const lines = text.slice(0, text.lastIndexOf('\n', offset)).split('\n');
   const count = (line: string, brace: string): number => line.split(brace).length - 1;
@@ -48,7 +48,7 @@ function enclosingTest(text: string, offset: number): string {
   throw new Error(`no test is around: ${text.slice(offset, offset + 80)}`);
 }
 
-/** Makes the test with this first line call `adapted`. */
+/** Inserts a call to the Tcl procedure `adapted` at the start of the test that begins with `firstLine`. */
 function marked(text: string, firstLine: string): string {
   if (firstLine.endsWith(MARK)) return text;
   if (!/\{\s*$/.test(firstLine)) throw new Error(`the code of this test begins on another line: ${firstLine}`);
@@ -56,8 +56,8 @@ function marked(text: string, firstLine: string): string {
 }
 
 /**
- * Changes the files. Throws if the edit matches nothing, because the suite would then test something else than the
- * table says.
+ * Applies one edit to all files that match its glob. Throws if the edit matches nothing, because the suite would then
+ * not test what suite-edits.ts describes.
  */
 function apply(directory: string, edit: SuiteEdit): void {
   let hasMatched = false;

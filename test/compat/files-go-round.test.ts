@@ -1,5 +1,5 @@
 /**
- * Round trips from Redis to Skein and back, as an RDB file and as append-only files. The data has every type and
+ * Round trips from Redis to Skein and back, as an RDB file and as append-only files. The data set covers every type and
  * encoding, expiry times, several databases and functions. The digest must be the same at each step.
  */
 import { readdirSync } from 'node:fs';
@@ -97,7 +97,8 @@ describeWith(['redis-server'], 'files survive a round trip from Redis to Skein a
     const nine = await client.call('FCALL', 'nine', 0);
     const groups = await client.must('XINFO', 'STREAM', 'stream', 'FULL');
     client.close();
-    // Last-use times depend on the running server. Redis 7.0 has neither idempotent producers nor nacked entries.
+    // Drop the fields that cannot be compared: consumer activity times and the radix tree layout depend on the running
+    // server, and Redis 7.0 supports neither idempotent producers nor nacked entries.
     const timeless = JSON.stringify(groups).replace(
       /"(seen-time|active-time|radix-tree-\w+|idmp-\w+|pids-tracked|iids-\w+|nacked-count)",-?\d+,?/g,
       '',

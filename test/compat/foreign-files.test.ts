@@ -63,7 +63,7 @@ describeWith(['redis-server'], `an append-only file of another project${WITHOUT}
     const stock = await servers.start({ command: STOCK, directory: copy, options });
     const server = await servers.start(skein(directory));
     expect(await digestOf(server)).toBe(await digestOf(stock));
-    // Replay accepts the deletion of a missing library.
+    // Unlike Redis, Skein does not count the deletion of a missing function library as a failure during replay.
     const failures = stock.log().match(/== CRITICAL ==(?!.*'Library not found')/g)!;
     expect(server.log().match(/ failed: /g)).toHaveLength(failures.length);
   });
@@ -92,7 +92,7 @@ describe('an append-only file of a server before Redis 7', () => {
     let server = await servers.start(skein(directory));
     for (const round of ['taken over', 'from its own journal']) {
       const client = await server.connect();
-      // Old servers sorted the reply of SMEMBERS for scripts.
+      // Servers before Redis 7 sorted the reply of SMEMBERS inside scripts.
       expect(await client.must('LRANGE', 'list', 0, -1), round).toEqual([...'abckmxyz']);
       await client.must('SELECT', 3);
       // This is the first number that lrand48 returns after srand48(0).

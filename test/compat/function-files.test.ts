@@ -1,4 +1,7 @@
-/** Function libraries are part of the data: files and dumps carry them from Skein to Redis and back. */
+/**
+ * Function libraries are part of the data set: RDB files, AOF files and FUNCTION DUMP payloads must transfer them
+ * between Skein and Redis.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import type { RespClient } from '../support/resp-client.ts';

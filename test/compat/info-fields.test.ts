@@ -1,6 +1,6 @@
 /**
- * Other projects read the fields of INFO and MEMORY STATS by name. Skein has all fields of Redis except those listed
- * here.
+ * Third-party tools read the fields of INFO and MEMORY STATS by name. Skein must report every field that Redis reports,
+ * except the fields listed in this file.
  */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
@@ -27,7 +27,7 @@ const LEFT_OUT = [
 ];
 
 /**
- * redis_exporter 1.8x turns these fields into gauges and counters. Fields of modules, Sentinel and other servers are
+ * The fields that redis_exporter 1.8x exports as gauges and counters. Fields of modules, Sentinel and other servers are
  * omitted.
  */
 const EXPORTER = `
@@ -67,7 +67,8 @@ const ANOTHER_REDIS_DESKTOP_MANAGER = `
   total_connections_received total_commands_processed db0`;
 
 /**
- * These tools also read these fields of newer servers. Skein has no value for them, and the tools skip missing fields.
+ * Fields of newer servers that the tools above also read. Skein has no value for these fields, and the tools skip
+ * missing fields.
  */
 const NEWER_LEFT_OUT = ['mem_overhead_db_hashtable_rehashing'];
 
@@ -90,7 +91,7 @@ describeWith([STOCK.program], 'field names that other tools read', () => {
     const stats = (await ask('MEMORY', 'STATS')).map((flat) => (flat as string[]).filter((_, i) => i % 2 === 0));
     expect(stats[1].filter((name) => !stats[0].includes(name))).toEqual([]);
 
-    // As in Redis 8, one more field counts the hashes that have expiring fields.
+    // As in Redis 8, the additional field `subexpiry` counts the hashes that contain expiring fields.
     const lines = (await ask('INFO', 'keyspace')).map((info) => String(info).replace(/=\d+/g, ''));
     expect(lines[0].replace(',subexpiry', '')).toBe(lines[1]);
   });

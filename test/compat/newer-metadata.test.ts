@@ -1,6 +1,6 @@
 /**
- * Compares COMMAND INFO of commands that Redis 7.0 lacks with newer servers. Their COMMAND DOCS disagree, so those are
- * skipped.
+ * For commands that Redis 7.0 lacks, compares COMMAND INFO with Redis 8.8 and Valkey 9.1. COMMAND DOCS is not compared,
+ * because these two servers disagree on it.
  */
 import { afterAll, expect, test } from 'vitest';
 import type { Command } from '../../src/engine/api/command.ts';
@@ -17,7 +17,8 @@ const COMPARED = ['arity', 'flags', 'legacyKeys', 'acl', 'tips', 'keys'];
 
 test('COMMAND INFO matches Redis 8.8, or Valkey 9.1 for commands that only Valkey has', async ({ skip }) => {
   const hasNewer = (one: Command) => isNewerThanStock(one) || one.shownSubcommands().some(isNewerThanStock);
-  // Redis gives the commands of vector sets no documents and no ACL categories. vector-sets.test.ts compares the rest.
+  // Redis reports no documentation and no ACL categories for vector set commands. vector-sets.test.ts compares their
+  // remaining metadata.
   const names = COMMANDS.topLevel
     .filter((one) => hasNewer(one) && one.spec.module !== 'vectorset')
     .map((one) => one.fullName);

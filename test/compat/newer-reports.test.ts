@@ -1,6 +1,6 @@
 /**
- * What Redis 8.8 tells about keys and clients, Skein tells too: keyspace events, INFO keysizes and eventloop_*, the
- * totals of CLIENT INFO.
+ * Skein must report the same information about keys and clients as Redis 8.8: keyspace events, INFO keysizes, the
+ * eventloop_* fields, and the totals in CLIENT INFO.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Command, RespClient } from '../support/resp-client.ts';
@@ -28,7 +28,7 @@ async function sameOnBoth<T>(story: (client: RespClient, server: ServerProcess) 
   return results[1];
 }
 
-/** Runs the commands, and returns their replies and then their events. */
+/** Runs the commands, and returns their replies followed by the keyspace events that they caused. */
 async function withEvents(client: RespClient, server: ServerProcess, commands: Command[]): Promise<string[]> {
   const listener = await server.connect(3);
   listener.send('PSUBSCRIBE __keyevent*\r\n');
@@ -90,7 +90,8 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
       await client.pipeline(commandsOf('HSET k c 1; HSETEX k PX 1 FIELDS 2 a 1 b 2; HSETEX h PX 1 FIELDS 2 a 1 b 2'));
       const setMs = Date.now();
       await waitUntil('the time of the fields is over', () => Date.now() > setMs + 2);
-      // Skein removes them before HSET already, and Redis when they are read.
+      // Ignore the hset event, because its position differs: Skein removes expired fields before HSET runs, whereas
+      // Redis removes them when they are read.
       return (await withEvents(client, server, commandsOf(lines))).filter((one) => !one.includes(':hset '));
     });
     expect(seen.join()).toContain(':hexpired ');
@@ -112,7 +113,8 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
   test('CLIENT INFO counts bytes and commands', async () => {
     const seen = await sameOnBoth(async (client) => {
       await client.pipeline(commandsOf('SET a 1; GET a; GET a; GET; MULTI; INCR a; INCR b; EXEC'));
-      // The key is declared, because a script that meets a busy shard restarts and counts its commands again.
+      // Declare the key. Otherwise a script that finds the key's shard busy is restarted, and its commands are counted
+      // twice.
       await client.must('EVAL', "return redis.call('get', KEYS[1])", 1, 'a');
       return String(await client.must('CLIENT', 'INFO')).match(/tot-(net-in|net-out|cmds)=\d+/g);
     });

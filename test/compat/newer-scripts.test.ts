@@ -1,4 +1,4 @@
-/** What Redis 8.8 and Valkey 9.1 have added for scripts gives the same replies in Skein. */
+/** The scripting features added by Redis 8.8 and Valkey 9.1 must produce the same replies in Skein. */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Command } from '../support/resp-client.ts';
 import { type ReferenceName, referenceServer, SKEIN } from '../support/server-command.ts';

@@ -1,6 +1,6 @@
 /**
  * Streams that use Redis 8 features survive a round trip from Redis 8.8 to Skein and back, in every kind of file.
- * Changes that Redis 7.0 can express are journalled in a form that it can load.
+ * Changes that Redis 7.0 can express are written to the AOF in a form that Redis 7.0 can load.
  */
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -14,9 +14,15 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS_8 = referenceServer('redis-8.8');
 const KEYS = ['s:1', 's:2', 's:3'];
-/** No journal records when consumers were last seen, and the node layout is not part of the state. */
+/**
+ * XINFO fields that are never compared: no AOF records when consumers were last seen, and the radix tree layout is not
+ * part of the logical state.
+ */
 const LEFT_OUT: readonly Reply[] = ['seen-time', 'active-time', 'radix-tree-keys', 'radix-tree-nodes'];
-/** The commands that Redis 8.8 logs do not carry the count of producer duplicates. */
+/**
+ * XINFO fields to ignore when the state was loaded from commands: the commands that Redis 8.8 logs do not carry the
+ * count of producer duplicates.
+ */
 const IN_COMMANDS: readonly Reply[] = [...LEFT_OUT, 'iids-duplicates'];
 /** Redis 7.0 lacks these fields, or computes them less accurately. */
 const NOT_IN_7: readonly Reply[] = [...LEFT_OUT, ...FIELDS_OF_REDIS_8, 'lag'];

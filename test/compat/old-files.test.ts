@@ -12,7 +12,7 @@ import { ServerGroup } from '../support/server-process.ts';
 import { ziplistOf, zipmapOf } from './old-forms.ts';
 import { digestOf } from './sample-values.ts';
 
-/** An expiry time in the far future, in unix ms. */
+/** An expiry time in the far future, as Unix time in milliseconds. */
 const DEADLINE_MS = 4_000_000_000_123;
 const LONG = 'a long text that is packed, packed, packed, packed. '.repeat(20);
 
@@ -29,7 +29,10 @@ function intset(width: 2 | 4 | 8, values: readonly bigint[]): Buffer {
   return out;
 }
 
-/** Writes a score as RDB versions before 8 do: length and text, or one of three special bytes. */
+/**
+ * Writes a score as RDB versions before 8 do: a length byte and a decimal string, or one special byte for NaN, +inf or
+ * -inf.
+ */
 function oldScore(out: RdbWriter, score: number): void {
   if (Number.isNaN(score)) return out.byte(253);
   if (score === Number.POSITIVE_INFINITY) return out.byte(254);
@@ -39,7 +42,7 @@ function oldScore(out: RdbWriter, score: number): void {
 }
 
 interface Form {
-  /** The first RDB version that has this encoding. */
+  /** The first RDB version that supports this encoding. */
   readonly since: number;
   readonly type: number;
   readonly write: (out: RdbWriter) => void;
@@ -143,7 +146,9 @@ const FORMS: Readonly<Record<string, Form>> = {
   },
 };
 
-/** Returns an RDB file with every encoding that `version` has, and with expiry times in seconds and milliseconds. */
+/**
+ * Returns an RDB file with every encoding that `version` supports, and with expiry times in seconds and milliseconds.
+ */
 function fileOf(version: number): Buffer {
   const out = new RdbWriter();
   out.text(`REDIS${String(version).padStart(4, '0')}`);

@@ -1,6 +1,6 @@
 /**
- * Encodes listpacks, and the ziplists and zipmaps of servers before Redis 7 (src/storage/types/encodings/ziplist.ts has
- * the formats).
+ * Encodes listpacks, and the ziplists and zipmaps of servers before Redis 7. src/storage/types/encodings/ziplist.ts
+ * describes the formats.
  */
 
 const END = 0xff;
@@ -8,7 +8,7 @@ const LONG = 0xfe;
 
 type Element = string | number;
 
-/** Encodes a string as a string, and a number in the shortest integer encoding. */
+/** Encodes one ziplist element. A string stays a string, and a number gets the shortest integer encoding. */
 function encoded(element: Element): Buffer {
   if (typeof element === 'number') return integerOf(element);
   const bytes = Buffer.from(element, 'latin1');
@@ -66,7 +66,10 @@ export function zipmapOf(texts: readonly string[], spare = 0): Buffer {
   return Buffer.concat([...parts, Buffer.from([END])]);
 }
 
-/** Encodes a listpack. Small numbers take one byte, others eight. Strings must be shorter than 64 bytes. */
+/**
+ * Encodes a listpack. Integers from 0 to 127 use the one-byte encoding, and all others the 64-bit encoding. Strings
+ * must be shorter than 64 bytes.
+ */
 export function listpackOf(elements: readonly Element[]): Buffer {
   const parts = elements.map((element) => {
     const body = typeof element === 'number' ? listpackInteger(element) : listpackString(element);

@@ -1,4 +1,7 @@
-/** The configuration files and ACL files of Redis 8.8 and Valkey 9.1 start Skein, and mean the same. */
+/**
+ * Skein must start with the configuration files and ACL files of Redis 8.8 and Valkey 9.1, and interpret them
+ * identically.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -18,14 +21,20 @@ afterAll(() => servers.removeAll());
 const REDIS = referenceServer('redis-8.8');
 const VALKEY = referenceServer('valkey-9.1');
 
-/** Somebody relies on these, so each must be obeyed or stop the start. */
+/**
+ * Settings that operators rely on for security or data safety. Skein must either implement each one or fail to start,
+ * but never ignore it.
+ */
 const PROTECTS =
   /^(tls-(?!session-cache-size)|acl|enable-.*-(command|configs)|protected-mode|bind|unixsocket|min-(replicas|slaves)|maxmemory|hide-|import-mode|hash-seed|rdma-port|cluster-(announce|databases)|append|.*(pass|auth|user)$)/;
 
-/** Words of settings that Skein has, for things that it lacks. They stop the start. */
+/**
+ * Enum values that select a feature which Skein lacks, although the setting itself is supported. They make startup
+ * fail.
+ */
 const REFUSED_WORDS = /^shutdown-on-sig(int|term) (safe|failover)$/;
 
-/** Valkey 9.1.0 does not check the database from which these take keys. */
+/** Valkey 9.1.0 does not check the ACL permission for the database from which these commands read keys. */
 const UNCHECKED = ['move', 'copy', 'cluster|getkeysinslot', 'cluster|countkeysinslot'];
 
 const PEERS = [
@@ -52,7 +61,7 @@ const PEERS = [
   },
 ];
 
-/** Skein leaves out the default `alldbs`, which Redis could not read. */
+/** Returns ACL LIST without the default rule `alldbs`. Skein omits that rule, because Redis could not parse it. */
 async function usersOf(client: RespClient): Promise<string[]> {
   return ((await client.must('ACL', 'LIST')) as string[]).map((line) => line.replaceAll(' alldbs', ''));
 }
@@ -138,7 +147,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
 
 test.skipIf(REDIS === null)('the redis.conf of Redis 8.8 starts Skein', async () => {
   const shipped = readFileSync(join(REDIS!.program, '../../etc/redis.conf'), 'utf8');
-  // These name directories of the installation.
+  // Remove `dir` and `pidfile`, which point into the directories of the Redis installation.
   const skein = await servers.start({ command: SKEIN, config: shipped.replace(/^(dir|pidfile) .*$/gm, '') });
   expect(skein.log()).not.toContain('without effect');
 });

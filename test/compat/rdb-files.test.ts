@@ -39,7 +39,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     await fill(server);
     const client = await server.connect();
     const expected = await digestOf(server);
-    // The file must hold everything that was written before BGSAVE, on all shards.
+    // The file must contain exactly the state at the time of BGSAVE, on all shards, despite the writes that follow.
     expect(await client.must('BGSAVE')).toBe('Background saving started');
     for (let round = 0; round < 20; round++) {
       await client.pipeline(
@@ -93,7 +93,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
     await waitUntil('both are done', async () => /aof_rewrites:1\r\n/.test(await info()));
     expect(await info()).toMatch(/rdb_saves:1/);
-    // The journal is off, but a start with appendonly yes must find the files of the rewrite.
+    // The AOF is disabled, but the restart below with `appendonly yes` must find the files that the rewrite wrote.
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
     await client.must('BGSAVE');
     const working = join(server.directory, `temp-${server.pid}.rdb`);

@@ -1,5 +1,6 @@
 /**
- * Skein, started in a directory of Redis, imports the data and leaves the files of Redis unchanged, but for the fence.
+ * When Skein starts in a Redis data directory, it imports the data and leaves Redis's files unchanged, except for the
+ * guard line in the manifest that stops Redis from starting with stale data.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -50,8 +51,8 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
   });
 
   /**
-   * Runs Redis until it has data in a base and an increment, then kills it. Returns the server and the digest of its
-   * data.
+   * Runs Redis until its AOF consists of a base file and an incremental file with data, then kills it. Returns the
+   * server and the digest of its data.
    */
   async function redisData(options: Options = {}): Promise<{ server: ServerProcess; digest: string }> {
     const server = await startStock({ appendonly: 'yes', ...options });
@@ -70,7 +71,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     return { server, digest };
   }
 
-  /** Contents of the files that Redis wrote. */
+  /** Returns the contents of the files that Redis wrote, by path, without Skein's guard line. */
   function redisFiles(directory: string): Map<string, string> {
     const files = new Map<string, string>();
     for (const place of [directory, join(directory, 'appendonlydir')])
@@ -81,8 +82,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
   }
 
   /**
-   * Starts Skein twice in the directory, and checks that it has the data of Redis and has not changed the files of
-   * Redis.
+   * Starts Skein twice in the directory, and checks that Skein serves Redis's data and has not changed Redis's files.
    */
   async function expectTakenOver(directory: string, digest: string): Promise<void> {
     const before = redisFiles(directory);

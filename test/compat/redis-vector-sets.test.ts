@@ -1,4 +1,4 @@
-/** The vector sets that Redis 8.8 saves, in payloads, files and snapshots. */
+/** Skein must load the vector sets that Redis 8.8 serializes in DUMP payloads, RDB files and replication snapshots. */
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ const vectorOf = (n: number): Argument[] => [
   ...Array.from({ length: DIMENSIONS }, (_, i) => (n + 1) * Math.sin((n + 1) * (i + 1) ** 2)),
 ];
 
-/** Returns what a client can see of a set, with the scores in the order of the names. */
+/** Returns everything that a client can observe about a vector set. Similarity scores are ordered by element name. */
 async function contentsOf(client: RespClient, key: string): Promise<Reply[]> {
   const names = (await client.must('VRANGE', key, '-', '+')) as string[];
   const info = (await client.must('VINFO', key)) as Reply[];
@@ -45,7 +45,9 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
   let ours: RespClient;
   const dump = async (key: string): Promise<Buffer> => Buffer.from(String(await theirs.must('DUMP', key)), 'latin1');
 
-  /** Redis computes with float32. */
+  /**
+   * Compares all sets with the sets in Redis. Numbers are compared with a tolerance, because Redis computes in float32.
+   */
   async function expectAllSets(client: RespClient): Promise<void> {
     for (const { key } of SETS) {
       const [found, expected] = [await contentsOf(client, key), await contentsOf(theirs, key)];

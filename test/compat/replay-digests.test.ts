@@ -22,8 +22,8 @@ const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-comman
 const seeds = [Number(process.env['REPLAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))];
 
 /**
- * The generators omit these commands because two servers would diverge. Here only the journal is compared, so they can
- * run.
+ * The command generators omit these nondeterministic commands, because two servers would diverge. This test only
+ * compares a server with its own journal, so it can run them.
  */
 const RANDOM: Command[] = [
   ['SADD', 's:1', 'a', 'b', 'c', 1, 2, 3, 4],
@@ -47,7 +47,8 @@ const RANDOM: Command[] = [
   ['COPY', '{3}l', '{7}l', 'REPLACE'],
   ['SORT', '{3}l', 'ALPHA', 'STORE', '{8}l'],
   ['GET', 'dead'],
-  // The generators may have given the keys above another type, and the data must have each.
+  // The generated commands may have given the keys above another type. These separate keys ensure that the data set
+  // contains every type.
   ['SADD', 'own:set', 'a', 'b', 1],
   ['HINCRBYFLOAT', 'own:hash', 'float', '0.1'],
   ['ZINCRBY', 'own:zset', '0.1', 'float'],
@@ -92,7 +93,10 @@ async function digestsOf(server: ServerProcess): Promise<Map<string, string>> {
   return digests;
 }
 
-/** Returns the digest of all data. It first waits until expired keys are deleted, because they count until then. */
+/**
+ * Returns the digest of all data. Waits first until expired keys are deleted, because the digest includes them until
+ * then.
+ */
 async function digestOf(client: RespClient): Promise<string> {
   for (let db = 0; db < DATABASES; db++) {
     await client.must('SELECT', db);
@@ -118,7 +122,7 @@ describeWith(['redis-server'], 'the data that random commands leave', () => {
     expect([...types].sort()).toEqual(['hash', 'list', 'set', 'stream', 'string', 'zset']);
     const whole = await digestOf(client);
     expect(await client.must('DEBUG', 'LOADAOF')).toBe('OK');
-    // The digests of single keys give a more useful failure than the total digest.
+    // Compare the per-key digests first, because they give a more useful failure message than the total digest.
     expect(await digestsOf(server)).toEqual(expected);
     expect(await digestOf(client)).toBe(whole);
 

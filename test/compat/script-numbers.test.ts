@@ -1,6 +1,6 @@
 /**
- * Numbers beyond 32 bits in scripts. Each row has an expression and the reply of Redis 7.0, which any engine must
- * match.
+ * Tests numbers wider than 32 bits in scripts. Each row contains a Lua expression and the reply of Redis 7.0, which any
+ * script engine must match.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';

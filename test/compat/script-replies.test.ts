@@ -227,7 +227,7 @@ describeWith(['redis-server'], 'scripts reply as in Redis', () => {
   beforeAll(async () => {
     const pair = [await start(SKEIN), await start(STOCK)];
     for (const resp of [2, 3] as const) clients[resp] = [await pair[0].connect(resp), await pair[1].connect(resp)];
-    // This lets scripts call DEBUG PROTOCOL for a sample of each reply type.
+    // Allow scripts to call DEBUG PROTOCOL, which returns a sample of each reply type.
     for (const client of clients[2]) await client.must('DEBUG', 'SET-DISABLE-DENY-SCRIPTS', 1);
   });
   afterAll(() => servers.removeAll());

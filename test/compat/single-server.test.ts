@@ -1,4 +1,7 @@
-/** A server without users, modules, replicas or cluster mode replies to their commands byte for byte as Redis does. */
+/**
+ * On a standalone server without users, modules or replicas, the ACL, MODULE, CLUSTER and replication commands must
+ * reply as in Redis, byte for byte.
+ */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import { STOCK } from '../support/server-command.ts';

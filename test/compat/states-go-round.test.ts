@@ -34,12 +34,15 @@ const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 /** These fields are not compared. Redis 7.2 computes the lag of a group more accurately than 7.0. */
 const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_OF_REDIS_8]);
 /**
- * Skein counts deliveries up to 2^48 - 1 and stores times up to 2^53. The delivery counts of Redis overflow beyond
- * 2^63.
+ * Matches numbers that are too large to compare. Skein counts deliveries up to 2^48 - 1 and stores times up to 2^53,
+ * whereas the delivery counts of Redis overflow beyond 2^63.
  */
 const LARGE_NUMBERS = /(?<!\w)"?-?\d{15,}"?(?!\w)/g;
 
-/** Records the state of each key. `answers` has the replies to the queries about `keys`, in the same order. */
+/**
+ * Records the state of each key in `states`. `answers` contains the replies to the queries about `keys`, in the same
+ * order.
+ */
 function recordStates(
   states: Map<string, string>,
   db: number,
@@ -114,7 +117,7 @@ describeWith(['redis-server'], 'files of random states', () => {
   test('load from Redis into Skein and from Skein into Redis', { timeout: 3_600_000 }, async () => {
     const commands = stateCommands(MAX_COMMANDS, { newerCommands: false, newerStates: false });
     const property = fc.asyncProperty(commands, fc.constantFrom(...LIMITS), async (words, limits) => {
-      // Set them one at a time, because Redis 7.0 does not know all of them.
+      // Set the limits one at a time, because Redis 7.0 does not support all of these settings.
       await client.pipeline(limits.flatMap((name, i) => (i % 2 === 0 ? [['CONFIG', 'SET', name, limits[i + 1]]] : [])));
       must(skein, 'CONFIG', 'SET', ...limits);
       await client.pipeline([['FLUSHALL'], ...words, ['SELECT', 0], ['SAVE']]);

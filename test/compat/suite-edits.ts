@@ -3,21 +3,22 @@
  */
 
 export interface SuiteEdit {
-  /** A pattern of paths in the suite's directory `tests`. */
+  /** A glob pattern, relative to the suite's `tests` directory. */
   readonly files: string;
   /** Only the text from the first match of this pattern on is searched. */
   readonly after?: RegExp;
   /**
-   * Every match is replaced, or only the first one behind `after`. `^` and `$` match at lines. It is an error if
-   * nothing matches.
+   * The text to replace. Every match is replaced, or only the first match if `after` is set. `^` and `$` match at line
+   * boundaries. It is an error if nothing matches.
    */
   readonly find: string | RegExp;
   /** `$&` and `$1` work as in `String.replace`. */
   readonly replace: string;
   /**
-   * Is set if an assertion changes or goes, or the commands and data change that it is about. The test then counts as
-   * adapted, not as passed. `true` names the test around each match, a pattern matches the first lines of the tests,
-   * and with `'itself'` the new code calls `adapted` when it deviates. Stock Redis runs without these edits.
+   * Set if the edit changes or removes an assertion, or changes the commands or data that an assertion checks. The test
+   * then counts as adapted, not as passed. `true` marks the test that encloses each match, and a pattern marks the
+   * tests whose first line it matches. With `'itself'`, the inserted code calls `adapted` whenever it deviates from the
+   * original. These edits are not applied when the suite runs against stock Redis.
    */
   readonly adapts?: true | RegExp | 'itself';
 }
@@ -27,7 +28,7 @@ const waitFor = (condition: string, failure: string, tries = '100 100'): string 
   `wait_for_condition ${tries} {${condition}} else {fail "${failure}"}`;
 const REPLICATION = 'integration/replication.tcl';
 
-/** Skein answers as later versions of Redis or Valkey do. */
+/** Edits for cases in which Skein replies as later versions of Redis or Valkey do. */
 const NEWER_BEHAVIOUR: SuiteEdit[] = [
   // Since 7.2 small lists and sets are listpacks.
   {
@@ -38,8 +39,8 @@ const NEWER_BEHAVIOUR: SuiteEdit[] = [
       '    if {$val eq {listpack} && $enc in {quicklist hashtable} && [r type $key] in {list set}} {adapted; return}\n$&',
     adapts: 'itself',
   },
-  // 7.2 has other words in the errors of users, has `sanitize-payload` in each description, and keeps rules that have
-  // no effect.
+  // Redis 7.2 words its ACL errors differently, includes `sanitize-payload` in each user description, and keeps rules
+  // that have no effect.
   { files: 'unit/acl*.tcl', find: /\*NOPERM\*(channel|key)s\*/, replace: '*NOPERM*$1*', adapts: true },
   {
     files: 'unit/acl*.tcl',
@@ -55,55 +56,57 @@ const NEWER_BEHAVIOUR: SuiteEdit[] = [
     replace: 'assert_equal {+@all +client|id}',
     adapts: true,
   },
-  // As in Redis 8, ACL LOAD closes only the connections of users that are gone.
+  // As in Redis 8, ACL LOAD closes only the connections of users that no longer exist.
   { files: 'unit/acl.tcl', find: /^ {8}catch \{r ACL LIST\} e\n.*\n/, replace: '', adapts: true },
-  // XINFO STREAM has the six fields of Redis 8.6 as well.
+  // XINFO STREAM also reports the six fields added by Redis 8.6.
   {
     files: 'unit/type/stream-cgroups.tcl',
     find: /(assert_equal \[llength \$reply\]) 18$/,
     replace: '$1 30',
     adapts: true,
   },
-  // As in Valkey, BITCOUNT takes a start without an end.
+  // As in Valkey, BITCOUNT accepts a start offset without an end offset.
   { files: 'unit/bitops.tcl', find: '{r bitcount s 0}', replace: '{r bitcount s 0 1 bit more}', adapts: true },
 ];
 
-/** docs/guide/differences.md explains these. */
+/** Edits for intended differences from Redis, which docs/guide/differences.md explains. */
 const DIFFERENCES: SuiteEdit[] = [
-  // Skein puts a line into the manifest that stops Redis from starting with old data. It stops redis-check-aof, too.
+  // Skein adds a guard line to the manifest that stops Redis from starting with stale data. The line also stops
+  // redis-check-aof, so the test removes it first.
   {
     files: 'integration/aof.tcl',
     find: /^.*exec src.redis-check-aof .*aof_manifest_file/,
     replace: 'exec sed -i /^SKEIN:/d $aof_manifest_file\n$&',
     adapts: true,
   },
-  // Skein refuses a damaged payload and lives on. It has neither the words of Redis's log nor its failed assertions.
+  // Skein rejects a corrupt payload and keeps running. It produces neither Redis's log messages nor its assertion
+  // failures.
   {
     files: 'integration/corrupt-dump.tcl',
     find: /^.*(verify_log_message|"ASSERTION FAILED"|"listpack with dup elements").*\n/,
     replace: '',
     adapts: true,
   },
-  // The record of RESTORE always replaces.
+  // RESTORE is always propagated with the REPLACE option.
   {
     files: 'unit/expire.tcl',
     find: /(\{restore foo[67] \* \{\*\}) absttl\}/i,
     replace: '$1 REPLACE ABSTTL}',
     adapts: true,
   },
-  // XREADGROUP also records the consumer and the counter.
+  // XREADGROUP also propagates the creation of the consumer and the group's read counter.
   {
     files: 'unit/multi.tcl',
     find: /(\{xgroup CREATE \*\}\s+\{multi\})(\s+\{xclaim \*\})+/,
     replace: '$1 {xgroup CREATECONSUMER *} {xclaim *} {xclaim *} {xgroup SETID *} {xclaim *} {xgroup SETID *}',
     adapts: true,
   },
-  // The journal has all commands of a script.
+  // The AOF contains all write commands of a script.
   { files: 'unit/scripting.tcl', find: 'a b c d] eq {1 {} 3 4}', replace: 'a b c d] eq {1 2 3 4}', adapts: true },
-  // A move between lists is one record only if both are in one shard.
+  // A move between lists is propagated as one command only if both keys are in the same shard, so add a hash tag.
   { files: REPLICATION, find: /(brpoplpush|blmove) ([ac]) ([bd]) /, replace: '$1 $2 $3{$2} ', adapts: true },
-  // A thread writes snapshots, not a child process. The snapshot of a synchronization is not kept, so it ends with its
-  // last replica.
+  // Snapshots are written by a thread, not by a child process. The snapshot for a full synchronization is not kept, so
+  // it is aborted when its last replica disconnects.
   { files: REPLICATION, find: ', killing fork child', replace: '', adapts: true },
   {
     files: REPLICATION,
@@ -111,41 +114,43 @@ const DIFFERENCES: SuiteEdit[] = [
     replace: '',
     adapts: true,
   },
-  // A replica stops at a command of its master that fails, unless replica-ignore-apply-errors is set.
+  // A replica stops applying the replication stream when a command fails, unless replica-ignore-apply-errors is set.
   {
     files: 'integration/replication-4.tcl',
     find: '$replica config set propagation-error-behavior ignore',
     replace: '$& replica-ignore-apply-errors yes',
     adapts: /^ *test \{Data divergence .*/,
   },
-  // A client has no input buffer between its commands. In Redis it has 16 KiB at first.
+  // A client has no query buffer between commands, whereas Redis initially allocates 16 KiB.
   { files: 'unit/querybuf.tcl', find: '$orig_test_client_qbuf >= 16384 && ', replace: '', adapts: true },
-  // Workers free flushed scripts and measure the rest once a second.
+  // Workers free flushed scripts and measure the remaining script memory once per second, so wait for the value to
+  // drop.
   {
     files: 'unit/scripting.tcl',
     find: /^ {8}assert \{(\[s used_memory_lua\] < 1024\*100)\}$/,
     replace: waitFor('$1', 'used_memory_lua stays high'),
     adapts: true,
   },
-  // With maxmemory, twenty clients that do not read hold one reply of 100 KB each. These 2 MB must exceed the limits.
+  // With maxmemory set, twenty clients that do not read each buffer one reply of 100 KB. Lower the limits so that these
+  // 2 MB exceed them.
   {
     files: 'unit/maxmemory.tcl',
     find: /maxmemory 11mb([\s\S]*?)maxmemory-clients 3mb/,
     replace: 'maxmemory 6400kb$1maxmemory-clients 1mb',
     adapts: /^ *test "eviction due to .*/,
   },
-  // The kernel may keep 36 MB for a stopped replica (tcp_rmem and tcp_wmem), so the test must write more than that.
+  // The kernel may buffer 36 MB for a stopped replica (tcp_rmem and tcp_wmem), so the test must write more than that.
   {
     files: 'unit/maxmemory.tcl',
     find: 'induce eviction" 100000 100 ',
     replace: 'induce eviction" 100000 450 ',
     adapts: /^ *test "\$test_name" .*/,
   },
-  // There is no debugger of scripts. A block that switches it on outside of any test goes on without it.
+  // Skein has no script debugger. This block enables the debugger outside any test, and now continues without it.
   { files: 'unit/scripting.tcl', find: /^ {4}r script debug sync$/, replace: '    r ping' },
 ];
 
-/** DEBUG SLEEP stops only one worker, so these tests silence a server in another way. */
+/** DEBUG SLEEP stops only one worker, so these tests need another method to make a server unresponsive. */
 const SILENT_SERVERS: SuiteEdit[] = [
   { files: 'unit/dump.tcl', find: '$rd debug sleep 1.0 ;', replace: '$second client pause 10000 write ;' },
   {
@@ -159,16 +164,16 @@ const SILENT_SERVERS: SuiteEdit[] = [
     replace:
       'exec kill -SIGSTOP [srv 0 pid]; $master client kill type replica; after [expr {int($delay*1000)}]; exec kill -SIGCONT [srv 0 pid]',
   },
-  // Another worker serves PSYNC while EXEC runs, so a replica that is not stopped can be back before the backlog
-  // overflows.
+  // Another worker serves PSYNC while EXEC runs, so a running replica could reconnect before the backlog overflows.
+  // Stop the replica for that time.
   {
     files: REPLICATION,
     after: /# force the replica to try another full sync/,
     find: /\$master multi[\s\S]*?\$master exec/,
     replace: `exec kill -SIGSTOP [srv -1 pid]; $&; ${waitFor('[s 0 connected_slaves] == 0', 'not killed', '100 10')}; exec kill -SIGCONT [srv -1 pid]`,
   },
-  // CLIENT KILL closes the link to the master only after the transaction, which sleeps here. So the link is cut before
-  // it.
+  // CLIENT KILL closes the link to the master only after the transaction, which sleeps in this test. So close the link
+  // before the transaction starts.
   {
     files: 'cluster/tests/06-*.tcl',
     find: /R 5 multi(\s+)R 5 client kill .*([\s\S]*?)R 0 CLIENT PAUSE 60000/,
@@ -176,7 +181,7 @@ const SILENT_SERVERS: SuiteEdit[] = [
   },
 ];
 
-/** Other threads act a moment after a reply, so the tests wait for them. */
+/** Edits that wait for effects which another thread applies shortly after the reply. */
 const OTHER_THREADS: SuiteEdit[] = [
   // DEBUG SLEEP stops one worker, so a PONG from another worker does not show that the pipeline has run.
   {
@@ -185,7 +190,7 @@ const OTHER_THREADS: SuiteEdit[] = [
     find: 'assert_equal "PONG" [r ping]',
     replace: `$&; ${waitFor('![string match *name=multicommands* [r client list]]', 'the client was not closed')}`,
   },
-  // CLIENT KILL answers before another worker has closed the connection and freed its buffer.
+  // CLIENT KILL replies before another worker has closed the connection and freed its buffer.
   {
     files: REPLICATION,
     after: /^# Diskless load swapdb when async_loading/,
@@ -203,15 +208,15 @@ const OTHER_THREADS: SuiteEdit[] = [
     replace: waitFor('$1', 'still connected', '100 50'),
     adapts: true,
   },
-  // The write that must come before FAILOVER has another worker, so its reply is awaited. The replicas notice the lost
-  // link a moment later.
+  // The write that must precede FAILOVER runs on another worker, so wait for its reply. Also wait for the
+  // resynchronization, because the replicas detect the lost link slightly later.
   {
     files: 'integration/failover.tcl',
     after: /test \{failover aborts if target rejects sync request\}/,
     find: /(\$rd SET FOO BAR)([\s\S]*?)\[\$rd read\]([\s\S]*?)# We need to make sure the nodes actually sync back up/,
     replace: `$1; set written [$rd read]$2$written$3${waitFor('[s 0 sync_partial_ok] + [s 0 sync_full] >= $initial_psyncs + $initial_syncs + 2', 'no syncs')}`,
   },
-  // Another thread writes the log.
+  // The log is written asynchronously by another thread, so wait for the message.
   {
     files: 'support/util.tcl',
     find: /^proc verify_log_message .*/,
@@ -222,14 +227,15 @@ const OTHER_THREADS: SuiteEdit[] = [
     find: /r psync replicationid offset_str.*/,
     replace: '$&; verify_log_message 0 "*wrong offset*" 0',
   },
-  // Another worker may not have seen yet that the subscribers of the test before have gone, and PUBLISH would count
-  // them.
+  // Another worker may not have processed the disconnection of the previous test's subscribers yet, and PUBLISH would
+  // count them.
   {
     files: 'unit/pubsub{,shard}.tcl',
     find: /^ {4}test .*(SUBSCRIBE|NUMPAT|PubSub|PUBSUB).* \{$/,
     replace: `$&\n${waitFor('[r pubsub channels] eq {} && [r pubsub shardchannels] eq {} && [r pubsub numpat] == 0', 'old subscribers stay', '500 10')}`,
   },
-  // One thread takes SIGSTOP for all. On a busy machine the others go on serving until that thread gets a core.
+  // One thread handles SIGSTOP for the whole process. On a busy machine the other threads keep serving until that
+  // thread is scheduled, so wait until the process is stopped.
   { files: '**/*.tcl', find: 'exec kill -SIGSTOP', replace: 'stop_process' },
   {
     files: 'support/util.tcl',
@@ -249,20 +255,23 @@ $&`,
   },
 ];
 
-/** The suites count on a machine that has nothing else to do. */
+/** The suites assume an otherwise idle machine. These edits make them tolerate a busy machine. */
 const BUSY_MACHINES: SuiteEdit[] = [
-  // Half a second is too short. The save that the test must not wait for takes two.
+  // Half a second is too short a timeout. The new timeout is still below the two seconds of the save that the shutdown
+  // must not wait for.
   {
     files: 'unit/shutdown.tcl',
     after: /Temp rdb will be deleted in signal handle/,
     find: /wait_for_condition 50 10([\s\S]*?)wait_for_condition 50 10/,
     replace: 'wait_for_condition 120 10$1wait_for_condition 120 10',
   },
-  // After a busy port the suite empties the log, but would wait forever for more "Ready" lines than the log had before.
+  // After a port conflict the suite truncates the log, but would then wait forever for more "Ready" lines than the log
+  // contained before.
   { files: 'support/server.tcl', find: /^ *close \[open \$stdout "w"\]$/, replace: '$&; set previous_ready_count 0' },
-  // A start can take more than five seconds.
+  // Server startup can take more than five seconds.
   { files: 'instances.tcl', find: /(server_is_up .* \$port) 100\]/, replace: '$1 900]' },
-  // Even an empty snapshot can take a replica over a second to load. Commands then get LOADING, so they are sent again.
+  // A replica can take over a second to load even an empty snapshot. Commands fail with LOADING during that time, so
+  // retry them.
   {
     files: 'sentinel/run.tcl',
     find: /^source \.\.\/instances\.tcl$/,
@@ -278,7 +287,8 @@ proc R {n args} {
     find: /R \$id MULTI[\s\S]*?R \$id EXEC/,
     replace: 'while {[catch {$&} e]} {if {![string match *LOADING* $e]} {error $e}; catch {R $id DISCARD}; after 50}',
   },
-  // The writers may not fill even the smallest backlog in the half second for which the replica is away.
+  // The writers may not fill even the smallest backlog during the half second in which the replica is disconnected, so
+  // wait for the overflow.
   {
     files: 'integration/replication-psync.tcl',
     find: 'after [expr {int($delay*1000)}];',
@@ -292,7 +302,7 @@ proc R {n args} {
   },
 ];
 
-/** What the runners need to count tests. */
+/** Edits that let the runner scripts skip tests and count results. */
 const RUNNERS: SuiteEdit[] = [
   {
     files: 'support/util.tcl',
@@ -310,9 +320,10 @@ $&`,
     if {$descr in [split $::env(SUITE_SKIPS) \n]} {return [puts "$descr: SKIPPED"]}`,
   },
   { files: 'instances.tcl', find: 'puts [colorstr green OK]', replace: 'puts [colorstr green OK][outcome]' },
-  // The steps that prepare each unit count only if they fail.
+  // Prefix the setup steps of each unit with "(init)", so that they are counted only if they fail.
   { files: 'cluster/tests/includes/init-tests.tcl', find: /^test "(\(init\) )?/, replace: 'test "(init) ' },
-  // The sentinels also watch a master that does not exist. They must not look for it on another machine.
+  // The sentinels also monitor a master that does not exist. Use a loopback address, so that they do not connect to
+  // another machine.
   { files: 'sentinel/tests/includes/sentinel.conf', find: ' 10.0.0.1 30000 ', replace: ' 127.0.0.1 1 ' },
 ];
 
@@ -325,9 +336,9 @@ export const EDITS: readonly SuiteEdit[] = [
   ...RUNNERS,
 ];
 
-/** The edits that a runner asks for by name. */
+/** Edits that are applied only if a runner requests them by name. */
 export const OPTIONAL_EDITS: Readonly<Record<string, readonly SuiteEdit[]>> = {
-  // The longest random loops get a fifth of their iterations.
+  // Reduces the longest randomized loops to a fifth of their iterations.
   'short-loops': [
     { files: 'unit/hyperloglog.tcl', after: /test \{Fuzzing dense/, find: '< 1000}', replace: '< 200}' },
     {
@@ -343,8 +354,8 @@ export const OPTIONAL_EDITS: Readonly<Record<string, readonly SuiteEdit[]>> = {
     { files: 'unit/aofrw.tcl', find: /after 3000$/, replace: 'after 600' },
     { files: 'unit/aofrw.tcl', find: /after 1000$/, replace: 'after 200' },
   ],
-  // The units of a single server need no cluster bus over TLS.
+  // The standalone units do not need TLS on the cluster bus.
   tls: [{ files: 'support/server.tcl', find: 'dict set config "tls-cluster" "yes"', replace: '' }],
-  // Redis has switched two units off, because they are not stable with Redis itself.
+  // Enables two units that Redis has disabled because they are flaky even against Redis.
   'unstable-units': [{ files: 'cluster/tests/2[01]-*.tcl', find: /^if \{false\} \{/, replace: 'if {true} {' }],
 };

@@ -150,14 +150,14 @@ for (const { name, command, backend } of TARGETS)
     });
     afterAll(() => servers.removeAll());
 
-    /** Returns 'OK' or the error message. */
+    /** Runs CONFIG SET, and returns 'OK' or the error message. */
     async function set(settings: Settings): Promise<unknown> {
       const words = Object.entries(settings).flat();
       const reply = await admin.call('CONFIG', 'SET', ...words.map((word) => Buffer.from(word)));
       return reply instanceof ReplyError ? reply.message : reply;
     }
 
-    /** Sends PING on a new connection. `bytes` counts all that the server has sent, including the handshake. */
+    /** Sends PING on a new connection. `bytes` counts all bytes that the server has sent, including the handshake. */
     async function ping(options: tls.ConnectionOptions): Promise<{ isServed: boolean; bytes: number }> {
       const client = new TappedTls(port, options);
       client.socket.write('PING\r\n');
@@ -178,7 +178,7 @@ for (const { name, command, backend } of TARGETS)
       for (const client of inBothVersions({})) expect((await ping(client)).bytes).toBeLessThan(8000);
       const client = new TappedTls(port, KNOWN_SUITE);
       expect(await client.secured).toBe(true);
-      // Java refuses this extension if it is empty, while OpenSSL accepts that.
+      // Java rejects an empty certificate_authorities extension, whereas OpenSSL accepts it.
       const [signatureAlgorithms, certificateAuthorities] = [13, 47];
       expect(client.certificateRequestExtensions()).toContain(signatureAlgorithms);
       expect(client.certificateRequestExtensions()).not.toContain(certificateAuthorities);

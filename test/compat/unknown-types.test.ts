@@ -1,4 +1,7 @@
-/** The arrays of Redis 8.8 stop a start and a replica, or with skip-unknown-types are left out and listed. */
+/**
+ * Skein does not support the array type of Redis 8.8. Such keys make startup fail and stop a replica. With
+ * skip-unknown-types they are skipped and logged.
+ */
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -71,7 +74,8 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
       [...inSnapshot, '"more" in database 0, of an unknown type that ARSET writes'].sort(),
     );
 
-    // Only unknown commands are skipped in a stream. This one may replace a key that the replica has.
+    // In the replication stream, only unknown commands are skipped. RESTORE must cause an error, because it may replace
+    // a key that the replica stores.
     await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'array')) as string);
     await waitUntil('the error', async () => /master_apply_error/.test(String(await reader.call('INFO'))));
   });

@@ -1,6 +1,6 @@
 /**
- * Vector sets beside those of Redis 8.8: the same replies, and a replica that follows it. `VECTOR_COMMANDS` sets the
- * length of the random runs.
+ * Compares vector sets with Redis 8.8: replies must match, and a Skein replica must follow a Redis master.
+ * `VECTOR_COMMANDS` sets the number of commands in each random run.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { VECTOR_SET_COMMANDS } from '../../src/features/vector-sets/vector-set-commands.ts';
@@ -18,7 +18,10 @@ const SEED = seedOf('VECTOR_SEED');
 const COMMANDS = Number(process.env['VECTOR_COMMANDS'] ?? 1000);
 const choice = new SeededChoice(SEED);
 
-/** Redis computes scores and the projection of REDUCE with float32. Without REDUCE, VEMB is exactly the same. */
+/**
+ * The vector sets under test. They need a tolerance, because Redis computes scores and the REDUCE projection in
+ * float32. Without REDUCE, VEMB must match exactly.
+ */
 const SETS = [
   { key: 'plain', dimensions: 5, before: [], after: ['NOQUANT'], tolerance: 1e-5 },
   { key: 'wide', dimensions: 70, before: [], after: ['NOQUANT', 'M', 8], tolerance: 1e-5 },
@@ -29,14 +32,14 @@ const SETS = [
 type TestSet = (typeof SETS)[number];
 
 const GRAPH_FACTS = /^(max-level|vset-uid|hnsw-max-node-uid)$/;
-/** Redis's VINFO lacks these. */
+/** VINFO fields that only Skein reports. */
 const OWN_FACTS = /^hnsw-(linked|backlog)$/;
 const OPERANDS = `.n .n .n .s .t .list .none .text 0 1 2 -1 2.5 1e1 "a" 'ab' "2" "" null [1,2,"a"] []`.split(' ');
 const OPERATORS = '+ - * / % ** == == != < <= > >= and && or || in in'.split(' ');
 
 /**
- * Commands with their words between blanks; `_` is an empty word. VLINKS of an element is not here, because Redis draws
- * its layers at random.
+ * Fixed commands, separated by semicolons or line breaks. Spaces separate arguments, and `_` is an empty argument.
+ * VLINKS of an existing element is omitted, because Redis assigns HNSW layers at random.
  */
 const FIXED = `SET s x;VADD q VALUES 3 1 2 -3.3 a;VADD q VALUES 3 3 2 1 b SETATTR {"x":1};VADD q VALUES 3 0 0 0 z SETATTR _;VGETATTR q z;VEMB q z
   VEMB q z RAW;VEMB q a RAW;VEMB q a x;VADD b VALUES 3 1 0 -3 a BIN;VEMB b a RAW;VLINKS q a x;VLINKS q no;VLINKS no a;TYPE q
@@ -69,7 +72,7 @@ function attributes(): string {
 }
 
 function expression(depth: number): string {
-  // Redis takes `null)` for a syntax error.
+  // Add a space after `null`, because Redis rejects `null)` as a syntax error.
   if (depth === 0) return choice.one(OPERANDS).replace('null', 'null ');
   const both = `${expression(depth - 1)} ${choice.one(OPERATORS)} ${expression(choice.between(0, depth - 1))}`;
   return choice.one([both, both, `(${both})`, `!(${both})`, `not (${both})`]);
@@ -99,7 +102,10 @@ function read({ key }: TestSet): Command {
   ]);
 }
 
-/** Returns the words of a reply, without what describes Redis's graph or quotes an expression. */
+/**
+ * Flattens a reply into a list of values. Omits the fields that describe the graph, and the expression quoted in an
+ * error message.
+ */
 function flat(reply: Reply): unknown[] {
   if (reply instanceof ReplyError) return [reply.message.replace(/near:.*/, '')];
   if (reply instanceof Map) return ['map', ...flat([...reply].flat())];
@@ -131,7 +137,10 @@ function hitsOf(reply: Reply): [string, number, Reply][] {
   ]);
 }
 
-/** Hits whose scores are within the tolerance may change places, also with those behind the last. */
+/**
+ * Compares one random VSIM query, and returns the number of hits. Hits whose scores are within the tolerance may swap
+ * places, including with hits beyond the COUNT limit.
+ */
 async function compareSearch(ours: RespClient, theirs: RespClient, set: TestSet): Promise<number> {
   const query = choice.chance(0.3) ? ['ELE', element()] : vector(set);
   const filter = choice.chance(0.6) ? ['FILTER', expression(choice.between(0, 3))] : [];
@@ -209,9 +218,10 @@ describeWith([REDIS?.program ?? 'redis-8.8'], `vector sets beside Redis 8.8 (VEC
     for (let i = 0; i < 400; i++) {
       const name = element();
       const command = write(choice.one(SETS), name);
-      // Redis 8.8.0 does not send a VADD that replaces a vector, not even to its own replicas.
+      // Remove the element first, because Redis 8.8.0 does not propagate a VADD that replaces a vector, not even to
+      // Redis replicas.
       if (command[0] === 'VADD') await master.must('VREM', command[1], name);
-      // With CAS, Redis leaves the attributes out of the count in VINFO.
+      // With CAS, Redis omits the element's attributes from the count in VINFO.
       const mayUseCas = command[0] === 'VADD' && !command.includes('SETATTR');
       await master.must(...command, ...(mayUseCas && choice.chance(0.5) ? ['CAS'] : []));
     }

@@ -1,6 +1,6 @@
 /**
- * Checks the files of deploy/ with their own tools, and runs what the image and the chart would run. No container
- * engine is needed.
+ * Validates the files in deploy/ with the tools that consume them, and runs the commands that the Docker image and the
+ * Helm chart would run. No container engine is needed.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -44,7 +44,10 @@ test('each reason of health has an alert, and each alert a test and a runbook', 
   expect(all(RULES, /runbooks\.md#(\w+)/g)).toEqual(alerts.map((name) => name.toLowerCase()));
 });
 
-/** test/e2e/health/broken-states.test.ts takes these metrics from real replicas. */
+/**
+ * Renders the replication metrics from made-up INFO fields. test/e2e/health/broken-states.test.ts reads these metrics
+ * from real replicas.
+ */
 function metricsOfReplicaWithReplica(): string {
   const metrics = new MetricText();
   const fields = { master_link_status: 'up', slave0: 'ip=::1,port=1,state=online,offset=0,lag=0' };
@@ -57,11 +60,11 @@ test('a server has every metric of the rules and the dashboard', async () => {
   const skeinOptions = { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort(), 'http-port': port };
   const server = await servers.start({ command: SKEIN, skeinOptions });
   await (await server.connect()).call('NO-SUCH-COMMAND');
-  // The metrics of members exist once the group has a leader.
+  // The per-member Raft metrics exist only after the group has elected a leader.
   await waitUntil('readiness', async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok, TIMEOUT_MS, 100);
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   const known = all(metrics + metricsOfReplicaWithReplica(), /^# TYPE (\w+)/gm);
-  // This one exists only under a memory limit.
+  // This metric is exported only under a container memory limit, so look for it in the source instead.
   if (read('src/features/http/metrics/info-metrics.ts').includes("'container_max_data_bytes'"))
     known.push('skein_container_max_data_bytes');
   const used = all(RULES + read('deploy/grafana/skein.json'), /\b((?:skein|redis)_\w+)/g);
@@ -70,8 +73,8 @@ test('a server has every metric of the rules and the dashboard', async () => {
 });
 
 /**
- * Starts `command` as process 1 of new namespaces, with the paths of a container in a directory. Then it probes,
- * writes, and sends SIGTERM.
+ * Starts `command` as PID 1 in new network and PID namespaces, with the container's paths mapped into a temporary
+ * directory. Then runs the probes, writes a key, and checks that SIGTERM causes a clean exit.
  */
 async function runAsContainer(command: string[], config: string, probes: string[][]): Promise<void> {
   const root = mkdtempSync(join(home, 'root-'));
@@ -112,8 +115,9 @@ async function runAsContainer(command: string[], config: string, probes: string[
 }
 
 /**
- * Returns a function that renders the chart with new values, over a release that has the values `before` and `ready`
- * pods. A copy of the chart gets these objects in place of those that it would look up in a cluster.
+ * Returns a function that renders the chart with new values, as an upgrade of a release that has the values `before`
+ * and `ready` ready pods. A copy of the chart reads the release's objects from files instead of looking them up in a
+ * Kubernetes cluster.
  */
 function releaseWith(before: string, ready: number): (values: string) => string {
   const chart = mkdtempSync(join(home, 'chart-'));
@@ -154,7 +158,7 @@ describeWith(
       expect(() => output('helm', `template ${CHART} --set passwordSecret=`)).toThrow('Set passwordSecret');
     });
 
-    // The long run `containers` starts this group.
+    // This test only renders the chart. `npm run test:long -- containers` starts the group.
     test('the chart gives a Raft group the names of its pods, and a disruption budget', () => {
       const group = `${CHART} --set raft.enabled=true`;
       output('helm', `lint --strict ${group}`);
@@ -165,7 +169,7 @@ describeWith(
       expect(() => output('helm', `template ${group} --set raft.members=2`)).toThrow('at least 3');
     });
 
-    // The long run `containers` starts a group with TLS.
+    // This test only renders the chart. `npm run test:long -- containers` starts a group with TLS.
     test('with a certificate, the chart has no port without TLS', () => {
       const objects = output('helm', `template ${CHART} --set tls.secret=certificate`);
       for (const line of ['port 0', 'tls-port 6379', 'tls-cluster yes', 'http-tls yes', 'name: "certificate"'])
@@ -217,7 +221,7 @@ describeWith(
       const [check, entry] = all(read('deploy/docker/Dockerfile'), /(?:CMD|ENTRYPOINT) (\[.*\])/g).map((text) =>
         JSON.parse(text),
       );
-      // Docker repeats a check that times out, and this test does not.
+      // Use a long timeout, because Docker retries a health check that times out, whereas this test does not.
       const patient = [check, services.skein.healthcheck.test.slice(1)].map((words) => [...words, '--timeout', '60']);
       expect(check).toContain('--live');
       await runAsContainer([...entry, ...services.skein.command], read('deploy/docker/skein.conf'), patient);

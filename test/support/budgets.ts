@@ -2,7 +2,7 @@
 import { HEAP_SHARE } from '../../native-free-shm/heap-budget.ts';
 import { Budget, NO_SHARD_LIMITS } from '../../src/engine/api/budget.ts';
 
-/** Returns a budget that has this much of the heap left. */
+/** Returns a budget with `heapBytes` of its heap allowance left. */
 export function budgetWith(heapBytes: number = HEAP_SHARE.request): Budget {
   const budget = new Budget('onePiece', NO_SHARD_LIMITS);
   budget.hold(HEAP_SHARE.request - heapBytes);

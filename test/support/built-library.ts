@@ -1,6 +1,6 @@
 /**
- * The library as users get it. Its build replaces some modules, so tests of the sources alone do not show that it
- * works.
+ * Loads the library as it is shipped. The build replaces some modules, so tests of the sources alone do not show that
+ * the shipped library works.
  */
 import { createRequire } from 'node:module';
 import { bundleLibrary } from '../../build/cached-build.ts';
@@ -10,7 +10,9 @@ export async function builtLibrary(): Promise<typeof import('../../src/embedded/
   return createRequire(import.meta.url)(await bundleLibrary());
 }
 
-/** Vitest calls this before the first test, so that files which run side by side do not each build it. */
+/**
+ * Vitest global setup. Builds the library before the first test, so that concurrent test files do not each build it.
+ */
 export async function setup(): Promise<void> {
   await bundleLibrary();
 }

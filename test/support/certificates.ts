@@ -52,9 +52,10 @@ function pem(title: string, bytes: Buffer): string {
 }
 
 /**
- * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a CA certificate. `kind` is the key
- * type: RSA is more common on servers, but slower. `uris` are further alternative names. `validFromMs` begins the two
- * years for which it is valid. `note` is the content of an extension that means nothing.
+ * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a self-signed CA certificate. `kind`
+ * is the key type: RSA is more common on servers, but slower. `uris` are additional subject alternative names.
+ * `validFromMs` is the start of the two-year validity period. `note` is the content of a dummy extension with an
+ * unknown OID.
  */
 export function makeCertificate(
   name: string,

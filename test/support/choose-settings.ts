@@ -1,7 +1,7 @@
 /**
- * Chooses the transport and the routing for the servers of a test file, by its name. So one run covers all
- * combinations, and a file always gets the same one. TEST_IO_BACKEND (node, auto) and TEST_ROUTING (slot, even) choose
- * for all files.
+ * Chooses the transport and the connection routing for the servers of a test file, from a hash of the file's name. One
+ * run therefore covers all combinations, and each file always gets the same combination. TEST_IO_BACKEND (node, auto)
+ * and TEST_ROUTING (slot, even) override the choice for all files.
  */
 import { basename } from 'node:path';
 import { crc32 } from 'node:zlib';

@@ -1,5 +1,5 @@
 /**
- * Declares the features once per process. Vitest evaluates a setup file again for each test file, but not what it
- * imports.
+ * Declares the features once per process. Vitest re-evaluates a setup file for each test file, but not the modules that
+ * it imports.
  */
 import '../../src/features/list.ts';

@@ -1,17 +1,17 @@
 /**
- * Which test files run their servers with the default routing: half of them, chosen by name. With it one worker serves
- * the light load of a test, as it does for users. The others spread their connections over all workers
- * (`connection-routing even`), so that races can show.
+ * Decides which test files run their servers with the default routing: about half of them, chosen by a hash of the
+ * name. With the default routing, one worker serves the light load of a test, as it would in production. The other
+ * files spread their connections over all workers (`connection-routing even`) to expose races.
  *
- * `node test/support/default-routing.ts` prints the files of the first half. `.ci/full` runs them a second time, with
- * spread connections.
+ * `node test/support/default-routing.ts` prints the files that use the default routing. `.ci/full` runs them a second
+ * time with `connection-routing even`.
  */
 import { globSync } from 'node:fs';
 import { basename } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
-/** These files are about what happens between workers, so they would pass without testing anything. */
+/** These files test interactions between workers. With the default routing they would pass without testing anything. */
 const BETWEEN_WORKERS = [
   /\/e2e\/(checkers|crash|faults|fuzz|soak|versions)\//,
   /\/clients\/(blocking|cache-after-write|client-limits|hot-keys|pause-and-slowlog|pubsub|reply-limits|scripts)\./,
@@ -27,7 +27,8 @@ export function hasDefaultRouting(testFile: string): boolean {
 }
 
 if (import.meta.main) {
-  // The other directories start no program, only embedded servers, or servers with one worker or default settings.
+  // The excluded directories start no server process, or only embedded servers, or servers with one worker or default
+  // settings. Rerunning them would test nothing new.
   const files = globSync('test/{compat,deploy,e2e/!(attach|budgets|life-cycle|toolchains)}/*.test.ts', {
     cwd: PROJECT_DIRECTORY,
   });

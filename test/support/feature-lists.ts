@@ -1,4 +1,4 @@
-/** Plants that give a server another list of features. */
+/** Source patches (see `Plant`) that build a server with a different list of features. */
 import { type Plant, planted } from './planted-server.ts';
 
 const LIST = 'src/features/list.ts';
@@ -10,8 +10,8 @@ const NO_FEATURES: Plant = {
 };
 
 /**
- * Returns the start options of a server without features. The variable tells ServerProcess to pass no setting of a
- * feature.
+ * Returns the start options of a server without features. SKEIN_NO_FEATURES prevents ServerProcess from passing
+ * settings that belong to a feature.
  */
 export function withoutFeatures() {
   return planted([NO_FEATURES], { SKEIN_NO_FEATURES: 'yes' });

@@ -11,7 +11,7 @@ import net from 'node:net';
 const FIRST_PORT = 12_000;
 const BLOCK_PORTS = 50;
 const BLOCKS = 100;
-/** A process that has used all ports of this many blocks begins again with its first port. */
+/** After a process has used all ports of this many blocks, it wraps around to its first port. */
 const MAX_OWN_BLOCKS = 4;
 
 /** Returns null if the port is in use. */
@@ -22,7 +22,7 @@ function listen(port: number): Promise<net.Server | null> {
   );
 }
 
-/** Returns the first port of the block. */
+/** Claims an unowned block of ports for the lifetime of this process, and returns the block's first port. */
 async function claimBlock(): Promise<number> {
   for (let i = 0; i < BLOCKS; i++) {
     const first = FIRST_PORT + ((process.pid + i) % BLOCKS) * BLOCK_PORTS;
@@ -37,7 +37,7 @@ async function claimBlock(): Promise<number> {
 const ownBlocks: Promise<number>[] = [];
 let tried = 0;
 
-/** Returns a port on which nobody listens, and which no other test process gets. */
+/** Returns a port that is not in use, and that is not handed out to any other test process. */
 export async function freePort(): Promise<number> {
   for (let i = 0; i < MAX_OWN_BLOCKS * BLOCK_PORTS; i++) {
     const place = tried++;

@@ -168,6 +168,6 @@ const LONG_RUNS: NamedRuns = {
   'raft-plants': ['as root: planted faults that those runs must find', 'RAFT_PLANTS=1 vitest run --project fault-runs'],
 };
 
-// The long runs look for races, which need connections at all workers (default-routing.ts).
+// The long runs look for races, which require connections on all workers (see default-routing.ts).
 process.env['TEST_ROUTING'] ??= 'even';
 process.exit(runNamed('test:long', LONG_RUNS));

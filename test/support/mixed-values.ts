@@ -6,7 +6,7 @@ import { SeededChoice } from '../e2e/differential/seeded-choice.ts';
 
 export type Words = (string | number)[];
 
-/** An expiry time that no test reaches, in unix ms. */
+/** An expiry time that no test reaches, as Unix time in milliseconds. */
 export const FAR_FUTURE_MS = 4_000_000_000_000;
 const POOL_BYTES = 1 << 20;
 const ELEMENTS_PER_COMMAND = 100;

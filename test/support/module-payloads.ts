@@ -1,4 +1,4 @@
-/** Builds the DUMP payloads of modules' values from their bytes, and damages them. */
+/** Builds DUMP payloads of module values from raw bytes, and corrupted variants of them. */
 import { RdbWriter } from '../../src/storage/types/encodings/rdb-writer.ts';
 
 /** The RDB version of Redis Stack 7.2. */
@@ -6,19 +6,19 @@ const VERSION = 11;
 /** The length of a payload's version and checksum. */
 export const TAIL_BYTES = 10;
 
-/** Returns the parts, of which the texts are hexadecimal, in one buffer. */
+/** Concatenates the parts into one buffer. String parts are decoded as hexadecimal, ignoring spaces. */
 export function joined(...parts: (string | Buffer)[]): Buffer {
   return Buffer.concat(
     parts.map((part) => (typeof part === 'string' ? Buffer.from(part.replaceAll(' ', ''), 'hex') : part)),
   );
 }
 
-/** Returns a payload of these parts, with a version and a checksum. */
+/** Returns a DUMP payload: the concatenated parts, followed by the RDB version and the checksum. */
 export function sealed(...parts: (string | Buffer)[]): Buffer {
   return sealedAs(VERSION, joined(...parts));
 }
 
-/** Returns a payload of this RDB version. */
+/** Returns a DUMP payload: `body`, followed by the given RDB version and the checksum. */
 export function sealedAs(version: number, body: Buffer): Buffer {
   const out = new RdbWriter();
   out.raw(body, 0, body.length);
@@ -26,10 +26,13 @@ export function sealedAs(version: number, body: Buffer): Buffer {
   return Buffer.from(out.buf.subarray(0, out.pos));
 }
 
-/** Returns a length in the form of RDB files that has 32 bits. */
+/** Returns `length` in RDB's 32-bit length encoding, as a hexadecimal string. */
 export const longLength = (length: number): string => `80${length.toString(16).padStart(8, '0')}`;
 
-/** Yields sealed payloads in which `body` ends early, or has one of `values` in the place of a byte. */
+/**
+ * Yields payloads with a valid checksum in which `body` is truncated, or one of its bytes is replaced by one of
+ * `values`.
+ */
 export function* damagedPayloads(body: Buffer, values: readonly number[]): Iterable<Buffer> {
   for (let at = 1; at < body.length; at++) {
     yield sealed(body.subarray(0, at));

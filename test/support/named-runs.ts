@@ -5,8 +5,8 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 export type NamedRuns = Readonly<Record<string, readonly [about: string, command: string]>>;
 
 /**
- * Runs the command that the first argument of the process names, with the other arguments, or else `usual`. Returns the
- * exit status.
+ * Runs the command named by the first command-line argument (default: `usual`), and passes it the remaining arguments.
+ * Lists all commands if the name is `list` or unknown. Returns the exit status.
  */
 export function runNamed(script: string, runs: NamedRuns, usual = 'list'): number {
   const [name = usual, ...args] = process.argv.slice(2);

@@ -7,12 +7,15 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 const INSTALLED = join(PROJECT_DIRECTORY, 'node_modules/.cache/node-versions');
 
 /**
- * The oldest version that `engines` allows, and a recent one of each older LTS line. They are pinned, so that a release
- * cannot turn CI red.
+ * The oldest version that `engines` allows, and a recent version of each older LTS line. The versions are pinned, so
+ * that a new Node.js release cannot break CI.
  */
 export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.24.0'];
 
-/** Returns the newest of those versions, or the project's own, with this major number. Throws if there is none. */
+/**
+ * Returns the newest version with this major number among `OTHER_VERSIONS` and the running version. Throws if there is
+ * none.
+ */
 export function newestOfLine(major: number): string {
   const version = [...OTHER_VERSIONS, process.versions.node].findLast((one) => Number.parseInt(one, 10) === major);
   if (version === undefined) throw new Error(`OTHER_VERSIONS has no Node.js ${major}`);

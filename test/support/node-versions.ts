@@ -1,10 +1,10 @@
 /**
- * Runs tests with servers on the Node.js versions that package.json supports: node-installs.ts lists them. The server
- * is the built package, because the oldest versions cannot run TypeScript. The tests themselves run on the project's
- * own version.
+ * Runs end-to-end tests with servers on the supported Node.js versions, which node-installs.ts lists. The server is the
+ * built bundle, because the oldest versions cannot run TypeScript. The tests themselves run on the project's own
+ * Node.js version.
  *
- * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files, and
- * it stands for its line.
+ * Usage: `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version runs all
+ * files, and the newer version of the same release line is skipped.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,8 +1,9 @@
 /**
- * Frameworks, bundlers, rival stores and the site would double `npm install`. So the directories that need them have a
- * package.json and a lock file of their own, and whatever runs there installs them first.
+ * Frameworks, bundlers, competing data stores and the documentation site would double the size of `npm install`. The
+ * directories that need them therefore have their own package.json and lockfile, and their packages are installed on
+ * first use.
  *
- * `node test/support/own-packages.ts [DIRECTORY…]` installs the packages of these directories, or of all.
+ * `node test/support/own-packages.ts [DIRECTORY…]` installs the packages of the given directories, or of all of them.
  */
 import { execSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -15,12 +16,12 @@ export const TOOLCHAINS = 'test/e2e/toolchains';
 export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'test/knip', 'bench', 'docs'];
 
 /**
- * Installs what the lock file of a directory of the project names, unless that is there already. Throws if npm fails.
+ * Runs `npm ci` in a project directory, unless the packages of its lockfile are already installed. Throws if npm fails.
  */
 function install(directory: string): void {
   const cwd = join(PROJECT_DIRECTORY, directory);
   const lock = readFileSync(join(cwd, 'package-lock.json'), 'utf8');
-  // This copy is written last, so an installation that was interrupted is repeated.
+  // This copy of the lockfile is written last, so that an interrupted installation is repeated.
   const installed = join(cwd, 'node_modules/.installed-lock.json');
   if (existsSync(installed) && readFileSync(installed, 'utf8') === lock) return;
   console.log(`Installing the packages of ${directory} …`);
@@ -29,8 +30,8 @@ function install(directory: string): void {
 }
 
 /**
- * Vitest calls this for a project of which some test is to run. The guides' examples, which run with the toolchains,
- * use frameworks.
+ * Vitest global setup, called for each project that has tests to run. The toolchains project also needs the frameworks,
+ * because it runs the guides' examples, which use them.
  */
 export function setup({ name }: TestProject): void {
   install(FRAMEWORKS);

@@ -1,4 +1,4 @@
-/** The package as users get it. */
+/** Packs and installs the npm package as users receive it. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ export interface PackageJson {
   scripts: Record<string, string>;
 }
 
-/** Generated files and the code of tests are not copied, because the package needs neither. */
+/** Generated files and test code are not copied, because the package needs neither. */
 const LEFT_OUT = /^((.*\/)?node_modules|dist|data|appendonlydir|(docs\/)?\.[^.].*|(test|bench)\/.*\.ts)$/;
 const PACKED = [
   ...SOURCES,
@@ -21,20 +21,20 @@ const PACKED = [
   'docs/examples/*/*.*',
 ];
 
-/** Runs a program to its end, and throws if it fails. */
+/** Runs a program to completion, and throws if it fails. */
 export function run(program: string, args: readonly string[], cwd: string): void {
   const { status, stdout, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8' });
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stdout + stderr}`);
 }
 
-/** Makes what stands for a fresh clone after `npm install`. */
+/** Creates the equivalent of a fresh clone after `npm install` in the directory `to`. */
 export function copyProject(to: string): void {
   const isWanted = (path: string) => !LEFT_OUT.test(relative(PROJECT_DIRECTORY, path));
   cpSync(PROJECT_DIRECTORY, to, { recursive: true, filter: isWanted });
   symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(to, 'node_modules'));
 }
 
-/** Returns the path of what `npm pack` makes of a copy of the project. */
+/** Returns the path of the tarball that `npm pack` creates from a copy of the project. The tarball is cached. */
 export async function tarball(): Promise<string> {
   const directory = await cachedBuild('package', PACKED, (making) => {
     const project = mkdtempSync(join(tmpdir(), 'skein-pack-'));
@@ -63,7 +63,7 @@ export async function installPackage(home: string): Promise<void> {
   symlinkSync(join(installed, bin.skein), join(modules, '.bin/skein'));
 }
 
-/** Vitest calls this before the first test, so that files which run side by side do not each pack it. */
+/** Vitest global setup. Packs the package before the first test, so that concurrent test files do not each pack it. */
 export async function setup(): Promise<void> {
   await tarball();
 }

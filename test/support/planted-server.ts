@@ -8,7 +8,10 @@ import { join } from 'node:path';
 import { PROJECT_DIRECTORY, SKEIN, SKEIN_FROM_SOURCE } from './server-command.ts';
 import type { StartOptions } from './server-process.ts';
 
-/** A fault replaces `text`, which must occur exactly once in the source file, with `replacement`. */
+/**
+ * A planted fault (a source mutation). It replaces `text`, which must occur exactly once in the source file, with
+ * `replacement`.
+ */
 export interface Plant {
   /** The path is relative to the project directory. */
   readonly file: string;
@@ -22,8 +25,8 @@ export function busy(microseconds: number): string {
 }
 
 /**
- * Some planted faults show only after many crashes. Their tests check the checkers and not the server, so only
- * `npm run test:long -- plants` runs them.
+ * True if the slow planted-fault tests should run. Some planted faults appear only after many crashes. These tests
+ * verify the checkers rather than the server, so only `npm run test:long -- plants` runs them.
  */
 export const WITH_HUNTS = process.env['HUNTS'] === '1';
 
@@ -33,7 +36,8 @@ export const PLANTED_CODE_CACHE = join(tmpdir(), 'skein-planted-code');
 
 function replaced(source: string, { file, text, replacement }: Plant): string {
   const parts = source.split(text);
-  // A fault that was never planted must not look like one that the tests missed.
+  // Fail if the text does not occur exactly once. Otherwise a fault that was never planted would look like a fault that
+  // the tests missed.
   if (parts.length !== 2) throw new Error(`plant: ${file} has ${parts.length - 1} times the text: ${text}`);
   return parts.join(replacement);
 }
@@ -48,8 +52,8 @@ function plantedModule(file: string, plants: readonly Plant[]): [string, string]
 }
 
 /**
- * Returns start options for Skein with these plants, whatever the server under test is. Without plants it uses the fast
- * bundle.
+ * Returns start options for Skein with these plants, regardless of SERVER_UNDER_TEST. Without plants, the options
+ * select the bundle, which starts faster.
  */
 export function planted(plants: readonly Plant[], env: Readonly<Record<string, string>> = {}) {
   if (plants.length === 0) return { command: SKEIN, nodeOptions: [], env } satisfies StartOptions;
@@ -58,7 +62,7 @@ export function planted(plants: readonly Plant[], env: Readonly<Record<string, s
   return {
     command: SKEIN_FROM_SOURCE,
     nodeOptions: ['--import', new URL('plant.ts', import.meta.url).href],
-    // A planted latch fault must reach the checker that is under test.
+    // Disable the latch assertions, so that a planted latch fault reaches the checker that is under test.
     env: { SKEIN_ASSERT_LATCHES: 'no', ...env, ...texts, NODE_COMPILE_CACHE: PLANTED_CODE_CACHE },
   } satisfies StartOptions;
 }

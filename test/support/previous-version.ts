@@ -1,6 +1,6 @@
 /**
- * Builds the version from which upgrades are tested. It comes from the history of git, so a shallow clone cannot do
- * that.
+ * Builds the previous version, from which upgrades are tested. Its sources come from the git history, so this fails in
+ * a shallow clone.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
@@ -8,12 +8,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PROJECT_DIRECTORY, type ServerCommand, SKEIN_FROM_SOURCE } from './server-command.ts';
 
-/** Move this commit on with each release. */
+/** The commit of the previous version. Update it with each release. */
 const PREVIOUS_VERSION = 'e6e8b7867bb8fb62ba8933fb7b5a402da4519a10';
-/** A link to the entry of its bundle. It dangles once that version's build has dropped the bundle. */
+/**
+ * A symbolic link to the entry file of that version's bundle. The link dangles once the build cache has evicted the
+ * bundle.
+ */
 const LINK = join(PROJECT_DIRECTORY, `node_modules/.cache/skein-${PREVIOUS_VERSION}`);
 
-/** Returns the command of that version, and builds it if necessary. It uses the packages that are installed now. */
+/**
+ * Returns the command that starts the previous version, and builds that version if necessary. The build uses the
+ * currently installed node_modules.
+ */
 export function previousVersion(): ServerCommand {
   if (!existsSync(LINK)) {
     const main = build();

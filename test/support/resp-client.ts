@@ -1,6 +1,6 @@
 /**
- * A raw RESP client for tests: pipelines, keeps reply bytes, speaks RESP2 or RESP3, sends malformed bytes when asked
- * to.
+ * A raw RESP2 and RESP3 client for tests. It supports pipelining, exposes the raw bytes of replies, and can send
+ * malformed input.
  */
 
 import net from 'node:net';
@@ -10,10 +10,10 @@ import { decodeReply, type Reply, ReplyError, type ReplyPush, replyEnd } from '.
 export type Argument = string | number | bigint | Buffer;
 export type Command = readonly Argument[];
 
-/** The connection ended before the reply came: nobody knows whether the command ran. */
+/** The connection closed before the reply arrived, so it is unknown whether the command was executed. */
 export class ConnectionLost extends Error {}
 
-/** One command as a RESP multibulk frame. Strings are latin1. */
+/** Encodes one command as a RESP multibulk frame. Strings are encoded as latin1. */
 export function frame(command: Command): Buffer {
   const parts: Buffer[] = [Buffer.from(`*${command.length}\r\n`)];
   for (const argument of command) {
@@ -29,7 +29,7 @@ interface Waiting {
 }
 
 export class RespClient {
-  /** Out-of-band pushes in the order they came. */
+  /** Out-of-band RESP3 pushes, in order of arrival. */
   readonly pushes: ReplyPush[] = [];
   /** Settles when either side has closed the connection. */
   readonly closed: Promise<void>;
@@ -48,26 +48,26 @@ export class RespClient {
     this.closed = new Promise((resolve) => socket.on('close', () => resolve(this.ended('connection closed'))));
   }
 
-  /** Connects to a port or to a Unix socket's path, and says HELLO 3 where RESP3 is wanted. */
+  /** Connects to a TCP port on 127.0.0.1 or to a Unix socket path. Sends HELLO 3 if `resp` is 3. */
   static async connect(to: number | string, resp: 2 | 3 = 2): Promise<RespClient> {
     const socket = typeof to === 'number' ? net.connect(to, '127.0.0.1') : net.connect(to);
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
     return RespClient.speak(socket, resp);
   }
 
-  /** Uses a connection that is open already. */
+  /** Creates a client on an already connected socket. Sends HELLO 3 if `resp` is 3. */
   static async speak(socket: net.Socket, resp: 2 | 3 = 2): Promise<RespClient> {
     const client = new RespClient(socket);
     if (resp === 3) await client.call('HELLO', 3);
     return client;
   }
 
-  /** Sends one command and decodes its reply. Error replies are values. */
+  /** Sends one command and decodes its reply. An error reply is returned as a `ReplyError`, not thrown. */
   async call(...command: Command): Promise<Reply> {
     return decodeReply(await this.callRaw(command));
   }
 
-  /** As `call`, but an error reply is thrown. */
+  /** Like `call`, but throws on an error reply. */
   async must(...command: Command): Promise<Reply> {
     const reply = await this.call(...command);
     if (reply instanceof ReplyError) throw new Error(`${String(command[0])}: ${reply.message}`);
@@ -125,7 +125,7 @@ export class RespClient {
     this.socket.resume();
   }
 
-  /** Half-closes after what was written. */
+  /** Half-closes the connection after all written data has been sent. */
   end(): void {
     this.socket.end();
   }

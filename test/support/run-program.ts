@@ -1,4 +1,4 @@
-/** Programs that tests run as a user does. */
+/** Runs command-line programs from tests, as a user would. */
 import { spawn } from 'node:child_process';
 import { TIMEOUT_MS, within } from './wait-until.ts';
 
@@ -8,7 +8,7 @@ export interface Finished {
   readonly stderr: string;
 }
 
-/** Runs a program to its end. Its output is a byte string. */
+/** Runs a program to completion. Its output is decoded as latin1, one character per byte. */
 export function run(
   program: string,
   args: readonly string[],

@@ -13,7 +13,7 @@ import { waitUntil } from './wait-until.ts';
  * cache, and most test servers are killed, so on a fresh machine each of them would compile everything again.
  */
 export async function setup(): Promise<void> {
-  // Each project with servers calls this.
+  // Return if the bundle exists or is not needed. Vitest calls this function once for each project with servers.
   if (process.env['SERVER_UNDER_TEST'] !== undefined || process.env['SKEIN_BUNDLE'] !== undefined) return;
   const main = await bundleServer();
   process.env['SKEIN_BUNDLE'] = main;
@@ -24,7 +24,7 @@ export async function setup(): Promise<void> {
   await Promise.all(starts.map(useEveryThread));
 }
 
-/** Makes a server load the modules of its background and sync threads, too, and stops it cleanly. */
+/** Starts a server, makes it load the modules of its background and fsync threads as well, and stops it cleanly. */
 async function useEveryThread(start: StartOptions): Promise<void> {
   const server = await ServerProcess.start({ ...start, options: { appendonly: 'yes', appendfsync: 'always' } });
   const client = await server.connect();

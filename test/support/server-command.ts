@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export interface ServerCommand {
-  /** `skein` understands Skein's own options, `stock` does not. */
+  /** A `skein` server accepts Skein's own options. A `stock` server (Redis or Valkey) does not. */
   readonly kind: 'skein' | 'stock';
   readonly program: string;
   readonly args: readonly string[];
@@ -23,7 +23,7 @@ export const STOCK: ServerCommand = { kind: 'stock', program: 'redis-server', ar
 
 export type ReferenceName = 'redis-7.2' | 'redis-8.8' | 'valkey-9.1';
 
-/** Where the scripts of the tests install other programs. */
+/** The directory in which the test scripts install reference servers and other tools. */
 export const REFERENCES =
   process.env['SKEIN_REFERENCES'] ||
   join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'skein-references');
@@ -63,7 +63,7 @@ export function serverUnderTest(): ServerCommand {
   return { kind: program.endsWith('redis-server') ? 'stock' : 'skein', program, args };
 }
 
-/** True where the program can be started by this name. */
+/** Returns true if the program exists at this path, or can be started by this name through PATH. */
 export function isInstalled(program: string): boolean {
   return program.includes('/') ? existsSync(program) : spawnSync(program, ['--version']).error === undefined;
 }

@@ -15,34 +15,37 @@ import { TIMEOUT_MS, within } from './wait-until.ts';
 
 export { freePort };
 
-/** A value of several words is given as a list. */
+/** Server settings by name. A value that consists of several arguments is given as an array. */
 export type Options = Readonly<Record<string, string | number | readonly (string | number)[]>>;
 
 export interface StartOptions {
   readonly command: ServerCommand;
-  /** Settings as `--name value`, for either server. Persistence is off unless they say otherwise. */
+  /** Settings passed as `--name value`, to Skein or Redis. Persistence is disabled unless these settings enable it. */
   readonly options?: Options;
-  /** Settings that only Skein knows (`workers`, `shards`, `cross-shard`, …). Redis does not get them. */
+  /** Settings that only Skein supports (`workers`, `shards`, `cross-shard`, …). They are not passed to Redis. */
   readonly skeinOptions?: Options;
-  /** Contents of a configuration file given as first argument. */
+  /** The contents of a configuration file, which is passed as the first argument. */
   readonly config?: string;
-  /** An existing directory to run in; it stays. Without it a new one is made, and removed at the end. */
+  /**
+   * An existing directory to run in, which is not removed afterwards. By default a temporary directory is created, and
+   * removed with the server.
+   */
   readonly directory?: string;
   readonly port?: number;
   readonly env?: Readonly<Record<string, string>>;
-  /** Options of node itself (`--import …`), before the program's first argument. Skein only. */
+  /** Node.js options (`--import …`), placed before the script path. Skein only. */
   readonly nodeOptions?: readonly string[];
   readonly readyWithinMs?: number;
   /**
-   * If true, Skein sets up its environment and re-executes itself, as it does for a user. Otherwise the environment is
-   * prepared for it.
+   * If true, Skein sets up its environment variables and re-executes itself, as it does in production. Otherwise the
+   * test passes those variables, so that no re-execution is needed.
    */
   readonly startsOver?: boolean;
   /** If true, the server keeps its own defaults for persistence, replication, routing and transport. */
   readonly hasDefaults?: boolean;
 }
 
-/** How a process ended. */
+/** The exit code or terminating signal of a process. */
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -50,7 +53,10 @@ export interface Exit {
 
 const QUIET: Options = { save: '', appendonly: 'no' };
 
-/** Lets a full synchronization begin at once. A server without features would refuse the setting (feature-lists.ts). */
+/**
+ * Returns the setting that starts a full synchronization without delay. It is omitted for a server without features,
+ * which would reject it (feature-lists.ts).
+ */
 function syncOptions({ command, env }: StartOptions): Options {
   const hasNoFeatures = command.kind === 'skein' && 'SKEIN_NO_FEATURES' in { ...process.env, ...env };
   return hasNoFeatures ? {} : { 'repl-diskless-sync-delay': 0 };
@@ -62,15 +68,15 @@ const TRANSPORT: Options = process.env['TEST_IO_BACKEND'] === 'node' ? { 'io-bac
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: privateCompileCache(process.env) ?? join(PROJECT_DIRECTORY, 'node_modules/.cache/servers-code'),
-  // Clearing huge pages costs the short servers of tests more than it gains.
+  // Disable huge pages, because zeroing them costs short-lived test servers more time than it saves.
   ...(process.env['VITEST'] === undefined
     ? { GLIBC_TUNABLES: libcTunables() }
     : { GLIBC_TUNABLES: libcTunables(false), SKEIN_HUGE_PAGES: 'no' }),
 };
 /**
- * Most servers of tests live for a second, so what pays off over days only costs them CPU: threads that help to collect
- * garbage, and more inlining than V8's default, which is named here. Redis's suites and the benchmarks run without
- * these options.
+ * Node.js options for short-lived servers. Most test servers run for about a second, so optimizations that pay off over
+ * days only cost CPU time. These options disable parallel garbage collection and reset the inlining limit to V8's
+ * default. Redis's suites and the benchmarks run without them.
  */
 const SHORT_LIVED =
   process.env['VITEST'] === undefined ? [] : ['--max-inlined-bytecode-size=460', '--single-threaded-gc'];
@@ -137,7 +143,7 @@ export class ServerProcess {
     }
   }
 
-  /** Starts without waiting, for tests of servers that refuse to start. */
+  /** Starts a server without waiting until it is ready, for example to test that startup fails. */
   static async spawn(start: StartOptions): Promise<ServerProcess> {
     const directory = start.directory ?? mkdtempSync(join(tmpdir(), 'skein-test-'));
     return new ServerProcess(start, start.port ?? (await freePort()), directory);
@@ -181,7 +187,7 @@ export class ServerProcess {
     return RespClient.connect(this.port, resp);
   }
 
-  /** Resolves when the process has ended by itself or by a signal. */
+  /** Resolves when the process has exited or was terminated by a signal. Rejects after `withinMs`. */
   exit(withinMs = TIMEOUT_MS): Promise<Exit> {
     return within(`end of the server\n${this.output.slice(-2000)}`, this.ended, withinMs);
   }
@@ -189,7 +195,7 @@ export class ServerProcess {
   /** Sends SIGTERM, waits for the exit, and removes the directory if it was created here. */
   async stop(): Promise<Exit> {
     try {
-      // Windows has no signal that one process can send and another one can handle.
+      // Windows has no signal that one process can send and another can handle, so send SHUTDOWN instead.
       if (process.platform === 'win32') (await this.connect()).send('SHUTDOWN\r\n');
       else this.child.kill('SIGTERM');
       return await this.exit();
@@ -211,8 +217,8 @@ export class ServerProcess {
   }
 
   /**
-   * Sends a signal. After SIGSTOP it returns when the process has stopped: until one thread has taken the signal, the
-   * others serve on.
+   * Sends a signal. For SIGSTOP, blocks until the process has stopped, because the other threads keep serving until one
+   * thread has handled the signal.
    */
   signal(signal: NodeJS.Signals): void {
     if (!this.child.kill(signal) || signal !== 'SIGSTOP') return;
@@ -227,7 +233,7 @@ export class ServerProcess {
     return ServerProcess.start({ ...this.start, directory: this.directory, port: this.port, ...changes });
   }
 
-  /** Kills it if it still runs, and removes the directory if it was made here. */
+  /** Kills the server if it is still running, and removes its directory unless the caller supplied it. */
   async remove(): Promise<void> {
     this.child.kill('SIGKILL');
     await this.ended;

@@ -1,4 +1,4 @@
-/** The shared buffers in a structure of memory, and a system that refuses to commit more of them. */
+/** Finds the SharedArrayBuffers in an object graph, and simulates a system that cannot commit more memory for them. */
 
 /** Returns all shared buffers that can be reached from `value`, each of them once. */
 export function buffersIn(value: unknown, found = new Set<unknown>()): SharedArrayBuffer[] {
@@ -12,7 +12,7 @@ export function committedBytes(memory: unknown): number {
   return buffersIn(memory).reduce((sum, buffer) => sum + buffer.byteLength, 0);
 }
 
-/** Lets the buffers of `memory` grow no more in this thread. Returns the function that allows it again. */
+/** Makes `grow` throw on all buffers of `memory` in this thread. Returns a function that allows growth again. */
 export function refuseGrowth(memory: unknown): () => void {
   const buffers = buffersIn(memory);
   for (const buffer of buffers) {

@@ -7,7 +7,7 @@ import { infoNumber } from './worker-churn.ts';
 export const TAGS = ['a', 'b', 'c', 'd'];
 const KEYS_PER_TAG = 400;
 
-/** Writes several slabs of keys for each tag, and deletes four of five. Returns the keys that stay. */
+/** Writes several slabs of keys for each tag, and deletes four out of five keys. Returns the remaining keys. */
 export async function writeSparseKeys(client: RespClient, prefix: string): Promise<string[]> {
   const kept: string[] = [];
   for (const tag of TAGS) {
@@ -19,7 +19,10 @@ export async function writeSparseKeys(client: RespClient, prefix: string): Promi
   return kept;
 }
 
-/** Lowers the bytes that defragmentation ignores, until it has moved blocks and rests again. */
+/**
+ * Triggers active defragmentation by lowering `active-defrag-ignore-bytes`, and waits until it has moved blocks and is
+ * idle again.
+ */
 export async function defragment(client: RespClient): Promise<void> {
   const hits = await infoNumber(client, 'active_defrag_hits');
   const hasMoved = async () => (await infoNumber(client, 'active_defrag_hits')) > hits;

@@ -1,4 +1,7 @@
-/** A TLS client whose bytes a test can change on their way, and which can send records that node:tls would not. */
+/**
+ * A TLS client whose outgoing bytes a test can intercept and modify, and which can send records that node:tls would
+ * not.
+ */
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
@@ -8,7 +11,7 @@ import { randomHex } from '../../src/env/random.ts';
 import { AUTHORITY, CLIENT } from './tls-server.ts';
 
 export const CONTENT = { alert: 21, handshake: 22, data: 23 } as const;
-/** The options that `record` needs. */
+/** TLS options that select the only version and cipher suite that this class can encrypt and decrypt itself. */
 export const KNOWN_SUITE: tls.ConnectionOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' };
 const TAG_BYTES = 16;
 const MAX_RECORDED_BYTES = 1 << 20;
@@ -27,21 +30,22 @@ export class TappedTls {
   /** Resolves to true when the server has finished a full handshake, or to false if the connection closes before. */
   readonly secured: Promise<boolean>;
   readonly closed: Promise<unknown>;
-  /** All that the server has said, decrypted. */
+  /** All application data received from the server, decrypted. */
   received = '';
-  /** Gets the bytes that node:tls writes. */
+  /** Receives the bytes that node:tls writes, and forwards them to the server. Replace it to intercept them. */
   tap = (bytes: Buffer): void => void this.raw.write(bytes);
   private secret: Buffer = Buffer.alloc(0);
   private sequence = 0;
   private readonly secrets = new Map<string, Buffer>();
-  /** The first bytes of the server, still encrypted. */
+  /** The first bytes received from the server, still encrypted. */
   private readonly recorded: Buffer[] = [];
 
   constructor(port: number, options: tls.ConnectionOptions = {}) {
-    // Each error is followed by the close.
+    // Ignore errors, because a 'close' event follows each error.
     const raw = (this.raw = net.connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {}));
     const rawClosed = new Promise((resolve) => raw.once('close', resolve));
-    // The bytes pass a local socket, because node:tls on a plain stream fails an assertion when it sends an alert.
+    // Relay the bytes through a Unix socket, because node:tls on a plain stream fails an assertion when it sends an
+    // alert.
     const path = join(tmpdir(), `skein-tap-${randomHex(8)}`);
     const relay = net.createServer((between) => {
       relay.close();
@@ -67,7 +71,9 @@ export class TappedTls {
     });
   }
 
-  /** Returns the next record of the client. It needs KNOWN_SUITE, and that nothing is written to `socket`. */
+  /**
+   * Encrypts `content` as the client's next TLS record. Requires KNOWN_SUITE, and that nothing is written to `socket`.
+   */
   record(type: number, content: Buffer | string): Buffer {
     const inner = Buffer.concat([Buffer.from(content), Buffer.from([type])]);
     const length = inner.length + TAG_BYTES;
@@ -78,7 +84,7 @@ export class TappedTls {
     return Buffer.concat([head, cipher.update(inner), cipher.final(), cipher.getAuthTag()]);
   }
 
-  /** Returns a record that changes the client's keys, and asks the server to change its own. */
+  /** Returns a KeyUpdate record with `update_requested`, and switches to the client's next traffic secret. */
   keyUpdate(): Buffer {
     const record = this.record(CONTENT.handshake, Buffer.from([24, 0, 0, 1, 1]));
     this.secret = derive(this.secret, 'traffic upd', 32);
@@ -86,7 +92,10 @@ export class TappedTls {
     return record;
   }
 
-  /** Returns the server's records under one secret, each followed by its content type. It needs KNOWN_SUITE. */
+  /**
+   * Decrypts the server's records that use one traffic secret. Each result ends with its content type byte. Requires
+   * KNOWN_SUITE.
+   */
   private decryptRecords(secretName: string): Buffer[] {
     const secret = this.secrets.get(secretName)!;
     const records: Buffer[] = [];
@@ -99,13 +108,13 @@ export class TappedTls {
         cipher.setAuthTag(body.subarray(-TAG_BYTES));
         records.push(Buffer.concat([cipher.update(body.subarray(0, -TAG_BYTES)), cipher.final()]));
       } catch {
-        // The record belongs to another phase of the connection.
+        // Skip the record, which was encrypted with the secret of another phase of the connection.
       }
     }
     return records;
   }
 
-  /** Returns the extension types in the server's CertificateRequest. It needs KNOWN_SUITE. */
+  /** Returns the extension types in the server's CertificateRequest. Requires KNOWN_SUITE. */
   certificateRequestExtensions(): number[] {
     const request = this.decryptRecords('SERVER_HANDSHAKE_TRAFFIC_SECRET').find(
       ([type]) => type === CERTIFICATE_REQUEST,
@@ -117,14 +126,17 @@ export class TappedTls {
     return types;
   }
 
-  /** Returns true if the server's last record is close_notify, which node:tls does not tell. It needs KNOWN_SUITE. */
+  /**
+   * Returns true if the server's last record is a close_notify alert, which node:tls does not report. Requires
+   * KNOWN_SUITE.
+   */
   hasCloseNotify(): boolean {
     const last = this.decryptRecords('SERVER_TRAFFIC_SECRET_0').at(-1);
     return last?.equals(Buffer.from([1, 0, CONTENT.alert])) === true;
   }
 
   async reset(): Promise<void> {
-    // Node.js can reset only a socket that is open both ways.
+    // Node.js can send a TCP reset only on a socket that is connected and not half-closed.
     if (this.raw.connecting || this.raw.writableEnded) this.raw.destroy();
     else if (!this.raw.destroyed) this.raw.resetAndDestroy();
     await this.closed;

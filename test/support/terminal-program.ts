@@ -38,7 +38,10 @@ export class TerminalProgram {
     return this.shows(expected);
   }
 
-  /** Waits until `expected` is in what the program wrote since the last input, without colours and cursor movements. */
+  /**
+   * Waits until the program's output since the last input contains `expected`, ignoring colour and cursor escape
+   * sequences. Returns that output.
+   */
   async shows(expected: string): Promise<string> {
     // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what a terminal gets
     const plain = () => this.output.replace(/\x1b\[\d*[A-Za-z]|\r/g, '');

@@ -35,8 +35,8 @@ export async function tlsOptions(certificate = FILES.server): Promise<Options & 
 }
 
 /**
- * Resolves after the handshake. With TLS 1.3, a server that refuses the client's certificate closes the connection
- * after that.
+ * Connects with the client certificate, and resolves after the handshake. With TLS 1.3, a server that rejects the
+ * certificate closes the connection only after this promise has resolved.
  */
 export async function connectTls(port: number, options: tls.ConnectionOptions = {}): Promise<tls.TLSSocket> {
   const { cert, key } = CLIENT;

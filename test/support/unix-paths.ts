@@ -1,6 +1,6 @@
-/** Some tests make up absolute paths such as `/work`, to which Windows adds a drive. */
+/** Some tests use fictitious absolute paths such as `/work`, to which Windows adds a drive letter. */
 
-/** Returns `text` with each absolute path of Windows in it written as on Unix, without its drive. */
+/** Converts each absolute Windows path in `text` to a Unix path without the drive letter. */
 export function withUnixPaths(text: string): string {
   return text.replace(/\b[A-Z]:(\\[^\s',:]*)/g, (_, path: string) => path.replaceAll('\\', '/'));
 }

@@ -4,12 +4,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /**
- * The default timeout for an expected event. On a busy machine even the start of a server can take 15 s. Emulators get
- * more (test/platforms).
+ * The default timeout for an expected event. On a busy machine even the start of a server can take 15 s. The emulator
+ * scripts in test/platforms set a longer timeout.
  */
 export const TIMEOUT_MS = Number(process.env['TEST_TIMEOUT_MS'] ?? 45_000);
 
-/** Resolves once `condition` holds; throws with `what` after `withinMs`. Asks again every `everyMs`. */
+/** Polls `condition` every `everyMs` until it returns true. Throws an error that contains `what` after `withinMs`. */
 export async function waitUntil(
   what: string,
   condition: () => boolean | Promise<boolean>,

@@ -1,5 +1,6 @@
 /**
- * Runs the tests of a single server against one that has an empty list of features: `npm run test:long -- no-features`.
+ * Runs the standalone server tests against a server that is built with an empty feature list: `npm run test:long --
+ * no-features`.
  */
 import { spawnSync } from 'node:child_process';
 import { globSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Changes the owners of shards, the number of workers and the workers of connections while a test runs. The server
- * needs `enable-debug-command`.
+ * Continuously moves shards between workers, changes the number of workers, and moves connections between workers while
+ * a test runs. The server needs `enable-debug-command`.
  */
 import { dice } from '../e2e/checkers/concurrent-clients.ts';
 import { ConnectionLost, type RespClient } from './resp-client.ts';
@@ -57,7 +57,7 @@ export class WorkerChurn {
     };
     while (!this.stops) {
       await serveWith(MAX_WORKERS);
-      // This makes workers that have just begun to retire return to service.
+      // Lower and immediately raise the worker count, so that workers that have just begun to retire return to service.
       await client.must('CONFIG', 'SET', 'workers', 1);
       await serveWith(MAX_WORKERS);
       const fewer = 1 + roll(MAX_WORKERS - 1);

@@ -10,7 +10,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/env/io-uring.ts': 3,
   'src/features/raft/raft-memory.ts': 1,
   'src/storage/keyspace/keyspace.ts': 1,
-  // The code or the configuration decides the size.
+  // The size is a constant or comes from the configuration, not from a client.
   'src/engine/acl/selector.ts': 1,
   'src/engine/api/spec/name-table.ts': 2,
   'src/engine/dispatch/atomic/batch-undo.ts': 1,
@@ -53,11 +53,11 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/vectors/row-distances.ts': 1,
   'src/features/vectors/row-writer.ts': 1,
   'src/features/vectors/vector-scan.ts': 4,
-  // The bytes are a copy of strings that the heap holds already.
+  // The buffer is a copy of strings that are already on the heap.
   'src/config/settings-store.ts': 1,
   'src/engine/acl/users.ts': 1,
   'src/features/raft/proxy/relayed-invalidations.ts': 1,
-  // `hasRoomForBuffers` is asked first, here or where the bytes come from.
+  // `hasRoomForBuffers` is checked first, either in this file or by the code that produces the bytes.
   'native-free-shm/sync/ring.ts': 1,
   'src/engine/dispatch/rings/ring-messages.ts': 5,
   'src/engine/pubsub/event-log.ts': 1,
@@ -66,9 +66,10 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/cluster/bus/packet-codec.ts': 1,
   'src/server/net/outbox.ts': 2,
   'src/server/net/unparsed-input.ts': 2,
-  // Known gap: the server is loading, and cannot start without the memory.
+  // Known gap: the allocation happens during loading, and the server cannot start without the memory.
   'src/server/persistence/loading/recorded-scripts.ts': 1,
-  // Known gap: the work cannot be refused any more, so a check would only end the server sooner (docs/guide/memory.md).
+  // Known gap: it is too late to reject the operation, so a check would only terminate the server sooner
+  // (docs/guide/memory.md).
   'native-free-shm/snapshots/undo-log.ts': 10,
   'src/engine/api/records/dialect-records.ts': 1,
   'src/engine/api/records/durability-filter.ts': 4,
@@ -92,7 +93,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/search/index/term-counts.ts': 3,
   'src/storage/types/streams/pending-by-time.ts': 2,
   'src/storage/types/streams/stream-id-list.ts': 1,
-  // Known gap: the library copies the calls of its own program, and their replies.
+  // Known gap: the library copies the requests of the host application, and their replies.
   'src/embedded/adapters/connection-stream.ts': 1,
   'src/embedded/adapters/pipe-links.ts': 1,
   'src/embedded/attach/served-thread.ts': 1,

@@ -1,6 +1,7 @@
 /**
- * Finds allocations that do not ask the system for room first (rule "check before allocating"). Node.js ends a worker
- * whose allocation fails, so a size that a client decides needs an allocator of native-free-shm/system-room.ts.
+ * Finds allocations that do not first check the available memory (rule "check before allocating"). Node.js terminates a
+ * worker whose allocation fails, so a buffer whose size a client controls must come from an allocator in
+ * native-free-shm/system-room.ts.
  */
 import { codeOf, type Source } from './house-rules.ts';
 
@@ -31,7 +32,8 @@ function isFixed(size: string): boolean {
 }
 
 function isUnchecked(allocator: string, [size = '0', offset]: string[]): boolean {
-  // Without types, only the copy of a range can be told from a view or from a string, which the heap budget bounds.
+  // Without type information, only a copy of a byte range is recognizable. Any other argument may be an ArrayBuffer,
+  // which yields a view, or a string, whose size the heap budget bounds.
   if (allocator === 'Buffer.from') return /\.(subarray|bytes)\(/.test(size);
   if (allocator.endsWith('Array') && (offset !== undefined || MEMORY.test(size))) return false;
   return !isFixed(size);

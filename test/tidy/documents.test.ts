@@ -11,7 +11,7 @@ const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path
 const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern);
 const DOCUMENTS = [...find('*.md'), ...find('{bench,docs,src,workers,native-free-shm,test}/**/*.md')];
 
-/** Returns "document: text" for each first group of `pattern` that `isRight` rejects. */
+/** Returns "document: text" for each match of `pattern` whose first capture group `isRight` rejects. */
 function wrong(pattern: RegExp, isRight: (text: string, document: string) => boolean): string[] {
   return DOCUMENTS.flatMap((document) =>
     Array.from(read(document).matchAll(pattern), ([, text]) => text)

@@ -1,25 +1,31 @@
-/** The core names no feature, in code or in comments, except for what REMAINING lists. Its numbers may only fall. */
+/**
+ * Checks that the core mentions no feature, in code or in comments, except as listed in REMAINING. The `max` counts in
+ * that list may only be lowered.
+ */
 import { basename } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
 import { projectSources, type Source } from './house-rules.ts';
 import { LAYERS } from './layers.ts';
 
-/** "Search" and "JSON" alone are ordinary words, so these features are known by their commands and their indexes. */
+/**
+ * "Search" and "JSON" alone are ordinary words, so those two features are detected by their command prefixes and by the
+ * phrase "search index".
+ */
 const FEATURE_NAME =
   /(?<!\bd)raft|cluster|http|migrat|replica|bloom|vector.?set|search.?index|\b(FT|BF)\.|JSON\.[GS]ET/gi;
 
 interface Remaining {
   readonly why: string;
-  /** The text around the names. */
+  /** Matches the allowed phrases that contain a feature name. */
   readonly text: RegExp;
-  /** The names of the files in which it may be, if not in all. */
+  /** Matches the base names of the files in which the phrases are allowed. If absent, all files qualify. */
   readonly files?: RegExp;
-  /** The number of names that it covers. */
+  /** The maximum number of feature name occurrences that this entry may cover. */
   readonly max: number;
 }
 
-/** A name counts for the first entry that covers it. */
+/** The allowed mentions. Each occurrence of a feature name counts towards the first entry that matches it. */
 const REMAINING: readonly Remaining[] = [
   {
     why: 'Settings of Redis 8 and Valkey 9 that nothing reads. They only let the files of those servers start Skein.',
@@ -88,7 +94,7 @@ const countNames = (text: string): number => text.match(FEATURE_NAME)?.length ??
 function findNames(sources: readonly Source[]): { counts: number[]; unlisted: string[] } {
   const counts = REMAINING.map(() => 0);
   const unlisted = sources.flatMap(({ path, text }) => {
-    // A phrase may go on in the next line of its comment.
+    // Join the lines, because a phrase may continue on the next line of a comment.
     let rest = text.replace(/\s*\n\s*(\* |\/\/ )?/g, ' ');
     for (const [i, entry] of REMAINING.entries()) {
       if (entry.files?.test(basename(path)) === false) continue;

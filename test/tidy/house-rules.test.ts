@@ -37,7 +37,7 @@ describe('the project', () => {
   });
 
   test('commands and features draw from the budget of their context, and make none of their own', () => {
-    // The HTTP port bounds its requests, before they are commands.
+    // The HTTP feature is exempt: it must limit the size of requests before they become commands.
     const handlers = sources.filter(({ path }) => /^src\/(commands|features\/(?!http\/))/.test(path));
     const making = handlers.filter(({ text }) =>
       /heap-budget\.ts|new Budget\(|\.newBudget\(|\.openBudget|budget\.endStep\(/.test(text),

@@ -19,7 +19,7 @@ const PRODUCT = /^(src|native-free-shm|workers)\//;
 /** `npm run generate` writes these files. */
 const GENERATED = /^src\/embedded\/(db\/db-commands|server-settings)\.ts$/;
 
-/** Returns the paths that match a pattern, with `/`, and without those of installed packages. */
+/** Returns the paths that match a glob pattern, with `/` as the separator, excluding node_modules. */
 export function projectFiles(root: string, pattern: string): string[] {
   return globSync(pattern, { cwd: root, exclude: ['**/node_modules'] }).map((path) => path.replaceAll(sep, '/'));
 }
@@ -47,7 +47,7 @@ interface Ban {
 
 const nowhere = () => false;
 /**
- * The directories that deal with the outside world. All others get clock, randomness, files and sockets as parameters.
+ * The directories that may perform I/O. All other code receives the clock, randomness, files and sockets as parameters.
  */
 const EDGES =
   /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|vectors\/cache|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
@@ -59,7 +59,8 @@ const BANS: readonly Ban[] = [
   {
     what: 'files and sockets belong to the edges',
     pattern: /^import (?!type)[^;]*'node:(fs|net)(\/promises)?'/m,
-    // Every thread asks the system before it commits memory, so this must not depend on a parameter.
+    // Every thread checks the system's available memory before it commits memory, so this module must not depend on an
+    // injected file system.
     allowed: (path) => edges(path) || path === 'native-free-shm/system-room.ts',
   },
   {
@@ -119,8 +120,8 @@ export function misshapen(source: Source): string[] {
 }
 
 /**
- * Returns the lines of comments that are longer than code may be. Drawings and tables, which are indented, may be
- * wider.
+ * Returns `path:line` for each comment line longer than MAX_COLUMNS. Drawings and tables, which are indented, are
+ * exempt.
  */
 export function longComments({ path, text }: Source): string[] {
   if (GENERATED.test(path)) return [];
@@ -129,7 +130,10 @@ export function longComments({ path, text }: Source): string[] {
   return text.split('\n').flatMap((line, i) => (isLong(line) ? [`${path}:${i + 1}`] : []));
 }
 
-/** Returns the exported functions and classes of the product that have no comment. A handler has its spec instead. */
+/**
+ * Returns the exported functions and classes of the product that have no doc comment. Command handlers are exempt,
+ * because their command spec documents them.
+ */
 export function undocumented({ path, text }: Source): string[] {
   if (!PRODUCT.test(path)) return [];
   const exported = /(?<!\*\/\n)^export (?:async |abstract )?(?:function\*?|class) (\w+)([^{]*)/gm;
@@ -138,7 +142,7 @@ export function undocumented({ path, text }: Source): string[] {
   return found.map(([, name]) => `${path}: ${name}`);
 }
 
-/** Returns the directories of the product that have more sources than a reader can take in. */
+/** Returns the directories of the product that contain more than MAX_FILES source files. */
 export function crowdedDirectories(sources: readonly Source[]): string[] {
   const directories = sources.filter(({ path }) => PRODUCT.test(path)).map(({ path }) => dirname(path));
   return [...new Set(directories)].filter((one) => directories.filter((other) => other === one).length > MAX_FILES);

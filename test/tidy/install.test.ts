@@ -1,4 +1,4 @@
-/** `npm install` stays light, and works with every Node.js from 20.0 on. */
+/** Checks that `npm install` installs few packages, and works with every Node.js from 20.0 on. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -23,9 +23,9 @@ test('it brings at most 300 packages: what only some tests or benchmarks need be
   expect(lockedIn('.').filter(([, locked]) => isForLinux(locked)).length).toBeLessThanOrEqual(300);
 });
 
-// npm silently leaves out an optional package whose `engines` excludes the Node.js that npm runs on, although the
-// bundler will run on the one that is being installed. The npm of Node.js 20.0 also takes no system for glibc. An
-// update of rolldown brings both fields back.
+// npm silently skips an optional package whose `engines` field excludes the Node.js that runs npm, although the bundler
+// will run on the Node.js that is being installed. The npm of Node.js 20.0 also fails to detect glibc on any system.
+// Updating rolldown adds both fields to the lock file again.
 test("the lock file has no `engines` for rolldown's binaries, and no `libc` for those for glibc: delete these fields", () => {
   const binaries = lockedIn('.').filter(([path]) => path.includes('@rolldown/binding-'));
   expect(binaries.length).toBeGreaterThan(5);

@@ -12,8 +12,8 @@ function featureDirectories(): string[] {
 }
 
 /**
- * A file may import from its own layer and from those before it. Every source file belongs to the longest path that
- * matches.
+ * The layers, lowest first. A file may import from its own layer and from earlier layers. A source file belongs to the
+ * layer with the longest matching path.
  */
 export const LAYERS = [
   'native-free-shm',
@@ -62,13 +62,15 @@ export const LAYERS = [
 
 const IMPORT = /^(?:import|export)\b[^;'"]*?\bfrom\s+'([^']+)'|^import\s+'([^']+)'|\bimport\('([^']+)'\)/gm;
 
-/** Returns the position in LAYERS of a path from the project's directory, or -1. */
+/** Returns the index in LAYERS for a path relative to the project directory, or -1 if the path is in no layer. */
 function layerOf(path: string): number {
   const matches = LAYERS.filter((layer) => path === layer || path.startsWith(`${layer}/`));
   return LAYERS.indexOf(matches.sort((a, b) => b.length - a.length)[0]);
 }
 
-/** Returns the files that a source imports, also for types or on demand, as paths from the project's directory. */
+/**
+ * Returns the files that a source imports, including type-only and dynamic imports, relative to the project directory.
+ */
 function importsOf(source: Source): string[] {
   const targets = [...codeOf(source.text).matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? match[3]);
   const paths = targets.filter((target) => target.startsWith('.'));
@@ -86,7 +88,7 @@ export function upwardImports(source: Source): string[] {
     .map((target) => `${source.path} imports ${target}`);
 }
 
-/** Returns the paths of those sources that import themselves, through any of the others. Imports of types count. */
+/** Returns the paths of the sources that are part of an import cycle within `sources`. Type-only imports count. */
 export function filesInCircles(sources: readonly Source[]): string[] {
   const imports = new Map(sources.map((source) => [source.path, importsOf(source)]));
   return [...imports.keys()].filter((path) => {

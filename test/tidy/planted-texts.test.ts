@@ -1,6 +1,6 @@
 /**
- * Planted faults quote the sources. Their tests are slow and run late, so this one finds outdated quotations before a
- * commit.
+ * Each planted fault quotes the source text that it replaces. The tests of planted faults are slow and run late, so
+ * this test finds outdated quotations before a commit.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,10 @@ import { projectFiles } from './house-rules.ts';
 
 const LITERAL = String.raw`'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"`;
 const VALUE = `(${LITERAL}|[A-Z_]+)`;
-/** Plants whose texts are computed are left to their own tests. */
+/**
+ * Matches planted faults whose file and text are literals or constants. Faults with a computed text are not checked
+ * here.
+ */
 const PLANT = new RegExp(String.raw`file: ${VALUE},\s+text:\s+${VALUE},`, 'g');
 
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
@@ -30,6 +33,6 @@ test('the text of each planted fault occurs exactly once in its file', () => {
   });
   expect(plants.length).toBeGreaterThan(50);
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
-  // This plant is wrong on purpose.
+  // This planted fault deliberately quotes a text that does not exist.
   expect(outdated).toEqual([['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/executor.ts', 'no such text']]);
 });

@@ -1,4 +1,6 @@
-/** Figures in the repository say where they come from. bench/support/result-page.ts writes them. */
+/**
+ * Checks that published benchmark results state how they were measured. bench/support/result-page.ts writes the pages.
+ */
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -19,7 +21,7 @@ test('each result page, and each guide with measured tables, names its commit, d
 });
 
 test('each result page has both peers in its tables', () => {
-  // The peers have no latches to count, and no interactive transactions.
+  // Redis and Valkey have no latches to count and no interactive transactions.
   const withoutPeers = ['counts.md', 'transactions.md'];
   const lacking = PAGES.filter((page) => !withoutPeers.includes(basename(page))).flatMap((page) => {
     const tables = read(page).match(/^\|.*/gm) ?? [];

@@ -1,6 +1,6 @@
 /**
- * The parts of the site that are our own: the references, and the check of links. `npm run docs` builds the site
- * itself.
+ * Tests the project's own code for the documentation site: the reference generators and the link checker. `npm run
+ * docs` builds the site itself.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

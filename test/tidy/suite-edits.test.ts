@@ -1,4 +1,7 @@
-/** The edits of Redis's suites find their text, and mark the tests whose expectations they change. */
+/**
+ * Checks that the patches to Redis's test suites find their target text, and mark the tests whose expectations they
+ * change.
+ */
 import { expect, test } from 'vitest';
 import { edited } from '../compat/edit-suite.ts';
 

@@ -1,5 +1,5 @@
 import theme from 'vitepress/theme-without-fonts';
-// These rules must come after those of the theme, which they override.
+// These style rules must be imported after the default theme, whose rules they override.
 import './style.css';
 
 export default theme;

@@ -70,7 +70,7 @@ async function upkeep(queue: Queue, scripts: Scripts): Promise<void> {
 export async function useBull(port: number, scripts: Scripts): Promise<void> {
   const queue = new Bull('jobs', { redis: { host: '127.0.0.1', port }, settings: { drainDelay: 1 } });
   await queue.isReady();
-  // a scan that finds few keys needs one step on every server
+  // Runs while there are few keys, so that the SCAN of `removeJobs` completes in one iteration on every server.
   await queue.add({ n: 1 });
   await queue.removeJobs('1*');
   await jobs(queue);

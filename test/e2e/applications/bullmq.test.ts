@@ -23,7 +23,7 @@ const connection = () => ({ host: '127.0.0.1', port: server.port, maxRetriesPerR
 function queue(name: string): Queue {
   const made = new Queue(name, { connection: connection() });
   made.setMaxListeners(0); // Every pending call adds a close listener.
-  made.on('error', () => {}); // the calls' own promises say what went wrong
+  made.on('error', () => {}); // Errors are reported through each call's promise.
   closers.push(() => made.close());
   return made;
 }
@@ -308,7 +308,7 @@ describe('failure', () => {
       },
       { connection: reconnecting, concurrency: 2, autorun: false },
     );
-    made.on('error', () => {}); // the connection breaks
+    made.on('error', () => {}); // Connection errors are expected when the server is killed.
     closers.push(() => made.close());
     await jobs.addBulk(upTo(100).map((n) => ({ name: 'd', data: { n } })));
     await lasting.kill();

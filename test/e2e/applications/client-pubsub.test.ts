@@ -13,7 +13,7 @@ const { closers } = server;
 
 function ioredis(): Redis {
   const client = new Redis({ port: server.port, host: '127.0.0.1', retryStrategy: () => 20 });
-  client.on('error', () => {}); // the commands' own promises say what went wrong
+  client.on('error', () => {}); // Errors are reported through each command's promise.
   closers.push(() => client.disconnect());
   return client;
 }
@@ -56,7 +56,7 @@ describe('ioredis', () => {
       return mine;
     });
     for (const subscriber of subscribers) {
-      // ioredis must be ready: it would send SUBSCRIBE before the INFO of its handshake
+      // Waits until ioredis is ready. Otherwise it would send SUBSCRIBE before the INFO of its handshake.
       await subscriber.ping();
       expect(await subscriber.subscribe('channel', 'gone')).toBe(2);
       expect(await subscriber.psubscribe('chan*')).toBe(3);
@@ -133,7 +133,8 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
 
   test('commands that are interleaved with messages get the right replies', async () => {
     const client = await nodeRedis(resp);
-    const subscriber = resp === 3 ? client : await nodeRedis(resp); // with RESP3 one connection does both
+    // With RESP3, a subscribed connection can also run commands.
+    const subscriber = resp === 3 ? client : await nodeRedis(resp);
     const seen: string[] = [];
     await subscriber.subscribe('between', (message) => seen.push(message));
     const replies = await Promise.all(
@@ -153,7 +154,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
     const seen: string[] = [];
     await subscriber.pSubscribe('__keyevent@0__:*', (key, channel) => seen.push(`${channel.split(':')[1]} ${key}`));
     await client.set('e:1', 'v');
-    await client.hSet('e:hash', 'f', 'v'); // hashes were not asked for
+    await client.hSet('e:hash', 'f', 'v'); // The hash event class is not enabled, so this sends no event.
     await client.eval("redis.call('RPUSH', KEYS[1], 'x') return redis.call('RENAME', KEYS[1], KEYS[2])", {
       keys: ['e:list', 'e:moved'],
     });

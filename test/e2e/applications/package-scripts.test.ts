@@ -21,7 +21,7 @@ const require = createRequire(import.meta.url);
 interface Package {
   readonly name: string;
   readonly use: (port: number) => Promise<void>;
-  /** The texts of its scripts, or their number where the package hides them. */
+  /** The source code of the package's scripts, or the number of scripts if the package does not expose their source. */
   readonly scripts: readonly string[] | number;
 }
 

@@ -23,7 +23,7 @@ afterAll(() => servers.removeAll());
 
 function connect(to: ServerProcess = server, options: RedisOptions = {}): Redis {
   const client = new Redis({ port: to.port, host: '127.0.0.1', ...options });
-  client.on('error', () => {}); // the commands' own promises say what went wrong
+  client.on('error', () => {}); // Errors are reported through each command's promise.
   clients.push(client);
   return client;
 }
@@ -271,7 +271,7 @@ test('ioredis auto-pipelining and custom script commands work, also in MULTI', a
   type Take = (from: string, to: string, count: number) => Promise<number>;
   const take = (redis as unknown as { take: Take }).take.bind(redis);
   await redis.set('t:from', 1000);
-  // This runs twice: first the server does not know the script, then it does.
+  // Runs two rounds: one before the server has cached the script, and one after.
   for (const round of [1, 2]) {
     const taken = await Promise.all(Array.from({ length: 150 }, (_, n) => take('t:from', `t:to:${n % 7}`, 3)));
     expect(taken).toEqual(Array.from({ length: 150 }, () => 3));

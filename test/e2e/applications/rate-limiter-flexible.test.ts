@@ -81,7 +81,7 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     expect((await limiter.consume('k', 4)).remainingPoints).toBe(6);
     expect((await limiter.penalty('k', 3)).consumedPoints).toBe(7);
     expect((await limiter.reward('k', 5)).consumedPoints).toBe(2);
-    // A block has its full length left, less the time that has passed since it began.
+    // The expected remaining time of a block is its duration minus the time that has elapsed since `began`.
     const began = performance.now();
     const leftOf = (ms: number): number => ms - (performance.now() - began);
     const { refused } = await outcome([limiter.consume('k', 9)]);

@@ -20,7 +20,7 @@ interface LockMaker {
   lock(resource: string | readonly string[], ms: number): Promise<Lock>;
   on(event: 'clientError', listener: (error: Error) => void): void;
 }
-// the package has no types of its own
+// The redlock package ships no type declarations.
 const Redlock: new (clients: readonly Redis[], options: LockOptions) => LockMaker = createRequire(import.meta.url)(
   'redlock',
 );
@@ -41,7 +41,7 @@ const PATIENT: LockOptions = { retryCount: 3000, retryDelay: 5, retryJitter: 5 }
 
 function redis(of: ServerProcess): Redis {
   const client = new Redis({ port: of.port, host: '127.0.0.1', retryStrategy: () => null, maxRetriesPerRequest: 0 });
-  client.on('error', () => {}); // the locks' own promises say what went wrong
+  client.on('error', () => {}); // Errors are reported through the promises of the lock operations.
   clients.push(client);
   return client;
 }
@@ -77,7 +77,7 @@ describe.each([1, 3])('over %i servers', (count) => {
     const askers = group.slice(0, count).map(redis);
     const lock = await (await one.lock('time', 60_000)).extend(600_000);
     for (const asker of askers) await waitUntil('the extension', async () => (await asker.pttl('time')) > 60_000);
-    // A short time from the start could be over before the extension arrives.
+    // Shortens the TTL only now, because a lock acquired with a short TTL could expire before `extend` arrives.
     const began = performance.now();
     for (const asker of askers) await asker.pexpire('time', 600);
     const next = await other.lock('time', 30_000);

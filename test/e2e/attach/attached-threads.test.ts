@@ -1,4 +1,7 @@
-/** What an attached thread sees of its server: the forms of calls, the server's states, the limits, and the end. */
+/**
+ * Tests the `db` of an attached thread: every call style, the behaviour in each server state, the thread limit, and
+ * server shutdown.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -165,7 +168,8 @@ test('a killed connection is replaced, but a transaction does not outlive its wa
 test('the number of threads has a bound, and the slot of a dead one is used again', async () => {
   const { server, thread } = await start();
   await thread.run((db) => db.incr('n'));
-  // The watcher takes any port for a thread, which spares this test 255 of them.
+  // The watcher thread counts every MessagePort that it receives as an attached thread, so the test can fill the reader
+  // slots without starting 255 real threads.
   const watcher = new Int32Array((server.share() as Share).control)[CONTROL.watcher];
   const { postMessageToThread } = process.getBuiltinModule('node:worker_threads');
   const channels = Array.from({ length: MAX_READERS - 1 }, () => new MessageChannel());

@@ -1,4 +1,7 @@
-/** An attached thread takes no lock and gets no message when the server commits more memory. */
+/**
+ * Checks that an attached thread can read memory that the server commits later, although the thread takes no lock and
+ * is not notified of the growth.
+ */
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 import { startInThisThread } from '../../../src/embedded/embedded-server.ts';
@@ -10,7 +13,10 @@ const VALUE_BYTES = 50_000;
 afterEach(endThreads);
 afterAll(removeThreadFile);
 
-/** Reads each key as soon as words[0] says that it is there, and counts it in words[1]. Returns the wrong ones. */
+/**
+ * Reads each key as soon as `words[0]` signals that the key was written, and stores the number of keys read in
+ * `words[1]`. Returns the numbers of the keys whose value was wrong.
+ */
 function read(db: Db, words: Int32Array, keys: number, bytes: number): number[] {
   const wrong = [];
   for (let n = 0; n < keys; n++) {
@@ -29,7 +35,7 @@ test('a thread reads keys in segments that were opened after it has attached', a
   await thread.run((db) => db.get('nothing'));
   const words = sharedWords(2);
   const reading = thread.run(read, words, KEYS, VALUE_BYTES);
-  // The event loop of the server stands still, so the thread can only read the memory itself.
+  // This loop blocks the server's event loop, so the thread can only succeed by reading shared memory directly.
   for (let n = 0; n < KEYS; n++) {
     server.db.setrange(`k${n}`, VALUE_BYTES, `end ${n}`);
     Atomics.store(words, 0, n + 1);

@@ -1,6 +1,6 @@
 /**
- * An attached thread reads while the server moves and frees the memory under it, in every way that it has. Each value
- * proves that it is whole.
+ * An attached thread reads while the server relocates and frees memory through every mechanism that does so. The values
+ * are constructed so that the reader can detect a torn or corrupt value.
  */
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
@@ -11,14 +11,17 @@ import { endThreads, removeThreadFile, sharedWords, TestThread } from './test-th
 const ROUNDS = Number(process.env['MOVING_MEMORY_ROUNDS'] ?? 1);
 const FILLERS = 12_000;
 const ELEMENTS = 300;
-/** The words that the test and the reader share. */
+/** Indexes into the Int32Array that the test shares with the reader thread. */
 const STOP = 0;
 const PASSES = 1;
 
 afterEach(endThreads);
 afterAll(removeThreadFile);
 
-/** Reads until it is stopped. A key may be missing, but what is there must be as one write has left it. */
+/**
+ * Reads until `words[STOP]` is set. A key may be missing, but an existing value must be the result of one complete
+ * write; otherwise this function throws.
+ */
 function read(db: Db, words: Int32Array, fillers: number, elements: number): void {
   const checkAll = (name: string, values: unknown[]): void => {
     if (values.length !== 0 && (values.length !== elements || new Set(values).size !== 1))
@@ -67,7 +70,8 @@ test('growth, defragmentation, SWAPDB, expiry, eviction and FLUSHALL never show 
   let version = 0;
 
   /**
-   * Makes a change, and goes on writing until a counter of INFO shows its effect and the reader has made more passes.
+   * Runs `change`, then keeps writing until the reader has completed more than 20 further passes and the INFO field
+   * `counter`, if given, has increased.
    */
   async function beside(change: () => unknown, counter?: string): Promise<void> {
     const [passes, count] = [words[PASSES], counter === undefined ? 0 : info(counter)];
@@ -102,7 +106,8 @@ test('growth, defragmentation, SWAPDB, expiry, eviction and FLUSHALL never show 
   Atomics.store(words, STOP, 1);
   await reading;
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
-  // Reads have run in the thread: only the others count as calls.
+  // Checks that reads ran locally in the attached thread: commandstats counts only the reads that were sent to the
+  // server.
   const [, calls = 0] = /cmdstat_hvals:calls=(\d+)/.exec(String(db.call('INFO', 'commandstats'))) ?? [];
   expect(Number(calls)).toBeLessThan(words[PASSES]);
 });

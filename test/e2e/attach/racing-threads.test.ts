@@ -1,4 +1,4 @@
-/** Histories of attached threads and of socket clients together are linearizable. */
+/** Checks that the combined history of attached threads and socket clients is linearizable. */
 import { afterAll, afterEach, expect, test } from 'vitest';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
@@ -20,7 +20,10 @@ const SOCKETS = 2;
 afterEach(endThreads);
 afterAll(removeThreadFile);
 
-/** Runs the commands, each read several times because reads are so much faster. Its times count from `originMs`. */
+/**
+ * Runs the commands and returns their history, with times in milliseconds since `originMs`. Each read is issued three
+ * times, because reads are much faster than writes.
+ */
 function record(db: Db, client: number, commands: Command[], originMs: number) {
   const now = (): number => performance.now() + (performance.timeOrigin - originMs);
   return commands
@@ -69,7 +72,10 @@ test.each([false, true])('with ownThread: %s', async (ownThread) => {
   for (const socket of sockets) socket.close();
 });
 
-/** Moves 1 from a to b again and again, by reads and writes. Returns the sums that it has seen. */
+/**
+ * Runs `times` transactions that each read `a` and `b` and transfer 1 from `a` to `b`. Returns the distinct sums `a +
+ * b` that were observed.
+ */
 function transfer(db: Db, times: number): number[] {
   const move = (): number =>
     db.transaction(

@@ -1,6 +1,6 @@
 /**
- * Random commands give the same results through an attached `Db` and through a socket. Each run is made twice on a
- * server whose clock stands still.
+ * Checks that random commands give the same results through an attached `Db` and through a socket. Each command
+ * sequence runs once per path, on a server with a frozen clock.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -10,7 +10,7 @@ import { RespClient } from '../../support/resp-client.ts';
 import { ANY_COMMAND } from '../differential/command-arbitraries.ts';
 
 const RUNS = Number(process.env['ATTACHED_RUNS'] ?? 30);
-/** These wait, belong to a connection, or depend on chance or on the server's past. */
+/** Excluded commands: they block, use connection state, are random, or depend on the server's history. */
 const LEFT_OUT =
   /^(b[lrz]|xread|select|multi|exec|discard|(un)?watch|client|hello|reset|debug|config|wait|spop|[hsz]rand|randomkey|object|memory)/i;
 
@@ -25,7 +25,7 @@ function asValue(reply: Reply): unknown {
 }
 
 test('an attached db and a socket agree', async () => {
-  // The program's thread is attached to such a server like any other thread.
+  // With `ownThread`, the program's thread accesses the server as an ordinary attached thread.
   await using server = await createServer({ ownThread: true, shards: 2 });
   await server.clock.freeze();
   const client = await RespClient.connect(server.port, 3);

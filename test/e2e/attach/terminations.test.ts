@@ -1,4 +1,7 @@
-/** Threads die in the middle of calls: no latch stays stuck, no shard is damaged, and no acknowledged write is lost. */
+/**
+ * Terminates attached threads in the middle of calls, and checks that no latch stays blocked, no shard is corrupted,
+ * and no acknowledged write is lost.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +18,7 @@ import { endThreads, removeThreadFile, sharedWords, TestThread, THREAD_FILE } fr
 const TERMINATIONS = Number(process.env['TERMINATIONS'] ?? 24);
 const SEED = seedOf('TERMINATION_SEED');
 const LANES = 2;
-/** The words that a working thread writes. */
+/** Indexes into the shared Int32Array that a thread running `work` writes to. */
 const ACKNOWLEDGED = 0;
 const HAS_BEGUN = 1;
 
@@ -28,7 +31,7 @@ async function start(options: ServerOptions = {}): Promise<EmbeddedServer> {
   return server;
 }
 
-/** Works until the thread is terminated. It throws if it reads something that no whole write has left. */
+/** Reads and writes until the thread is terminated. Throws if a read observes a partially applied write. */
 function work(db: Db, words: Int32Array, counter: string, readShare: number): void {
   for (let round = 0; ; round++) {
     if (round === 1) {
@@ -38,7 +41,7 @@ function work(db: Db, words: Int32Array, counter: string, readShare: number): vo
     if (round === 0 || Math.random() >= readShare) {
       const [count] = db.multi().incr(counter).incr('total').incr('total again').exec();
       Atomics.store(words, 0, Number(count));
-      // This is longer than a ring, so the thread may die when half of it is sent.
+      // This value is larger than a ring, so the thread may die after sending only part of the command.
       if (Math.random() < 0.3) db.set('long', Buffer.alloc(300_000, round));
     }
     const [total, again] = db.mget('total', 'total again');
@@ -73,7 +76,8 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
     await Promise.race([Atomics.waitAsync(words, HAS_BEGUN, 0).value, working]);
     for (let turns = roll(30); turns > 0; turns--) await new Promise(setImmediate);
     void thread.worker.terminate();
-    // If the thread has died in a read, this returns only because the proof of its death needs no event loop here.
+    // If the thread died during a read, this write waits for its reader flag. The write completes only because
+    // detecting the thread's death does not need this thread's event loop.
     rewriteHash(db, number);
     await expect(working).rejects.toThrow('the thread has ended');
     acknowledged[number] = words[ACKNOWLEDGED];
@@ -87,12 +91,12 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   );
   await waitUntil('all slots are free', () => server.attachedThreads.count === 0);
   console.log(`${TERMINATIONS} terminations, ${server.attachedThreads.deathsInReads} with a raised flag`);
-  // The next test makes sure of that case in a short run.
+  // Only a long run reliably hits deaths during a read. The next test covers that case deterministically.
   if (TERMINATIONS >= 1000) expect(server.attachedThreads.deathsInReads).toBeGreaterThan(TERMINATIONS / 50);
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
   expect(db.call('CLIENT', 'LIST')).not.toContain('name=thread-');
   const { shared } = server['running'].start;
-  // This comes before `close`, which gives the pages back to the system.
+  // Must run before `close`, which releases the pages to the operating system.
   for (const { arena } of shared.shards) checkMemory(arena);
   await server.close();
 
@@ -105,14 +109,15 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
 });
 
 /**
- * The word by which a thread in `stopInRead` and the test take turns, and its values. Word 1 is for the statements
- * `inRead`.
+ * `STAGE` is the index of the shared word that synchronizes the test with a thread in `stopInRead`; the next line lists
+ * the word's values. Word 1 is reserved for the `inRead` code.
  */
 const STAGE = 0;
 const [ATTACHED, MAY_READ, STOPPED] = [1, 2, 3];
 
 /**
- * Runs the statements `inRead` while this thread's flag is raised: the handler of KEYS calls `Array.prototype.push`.
+ * Runs the JavaScript source `inRead` in the middle of a local read, while this thread's reader flag is set. It does so
+ * by patching `Array.prototype.push`, which the KEYS handler calls.
  */
 function stopInRead(db: Db, words: Int32Array, inRead: string): void {
   const [attached, stopped] = [1, 3];
@@ -134,8 +139,9 @@ function stopInRead(db: Db, words: Int32Array, inRead: string): void {
 }
 
 /**
- * Lets a thread in `stopInRead` read, and returns when it has stopped. The event loop must not run from then until the
- * test lets the thread end: a timer of the server would wait for the flag, and keep the test from ever getting there.
+ * Lets a thread in `stopInRead` start its read, and returns once the thread is paused inside that read. The caller must
+ * not yield to the event loop until it has made the thread exit or continue: a server timer would wait for the reader
+ * flag and deadlock the test.
  */
 async function untilStoppedInRead(words: Int32Array): Promise<void> {
   await waitUntil('the thread has attached', () => words[STAGE] === ATTACHED);
@@ -155,7 +161,8 @@ test.each([
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);
-  // Node.js aborts the whole process if a large young generation is moved into the full heap.
+  // Keeps the young generation small, because Node.js aborts the whole process if a large young generation is promoted
+  // into a full heap.
   const thread = new TestThread(server.share(), {
     resourceLimits: { maxOldGenerationSizeMb: 48, maxYoungGenerationSizeMb: 3 },
   });

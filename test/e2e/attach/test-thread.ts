@@ -1,6 +1,6 @@
 /**
- * Attached threads for tests. Their program is bundled once, because a thread that loads the sources takes ten times as
- * long to start.
+ * Attached threads for tests. Their entry module is bundled once, because a thread that loads the TypeScript sources
+ * takes ten times as long to start.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,7 @@ export function removeThreadFile(): void {
 
 export class TestThread {
   readonly worker: Worker;
-  /** Resolves when the thread has ended, with its uncaught error or null. */
+  /** Resolves when the thread has exited, with its uncaught error or null. */
   readonly ended: Promise<unknown>;
   private readonly waiting: PromiseWithResolvers<unknown>[] = [];
 
@@ -53,12 +53,12 @@ export class TestThread {
   }
 
   /**
-   * Runs a function in the thread, one at a time. It is sent as text, so it can use nothing but its parameters and
-   * globals.
+   * Runs `task` in the thread. Run only one task at a time. The task is sent as source code, so it can use only its
+   * parameters and globals.
    */
   run<A extends unknown[], R>(task: (db: Db, ...args: A) => R, ...args: A): Promise<Awaited<R>> {
     const answer = Promise.withResolvers<unknown>();
-    // A test may await the result later, or never if it terminates the thread.
+    // Prevents an unhandled rejection: a test may await the result later, or never if it terminates the thread.
     answer.promise.catch(() => {});
     this.waiting.push(answer);
     this.worker.postMessage({ source: String(task), args });
@@ -66,7 +66,7 @@ export class TestThread {
   }
 }
 
-/** Returns words that a test and its threads share. */
+/** Allocates `count` 32-bit words of shared memory for communication between a test and its threads. */
 export function sharedWords(count: number): Int32Array {
   return new Int32Array(new SharedArrayBuffer(count * 4));
 }

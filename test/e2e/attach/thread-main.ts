@@ -1,4 +1,4 @@
-/** The program of a TestThread: attaches, and runs the functions that it is sent. */
+/** Entry module of a TestThread: attaches to the server and runs each function that it receives as source code. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { attach } from '../../../src/embedded/attach/attach.ts';
 import { errorToSend } from '../../../src/embedded/errors.ts';

@@ -1,4 +1,7 @@
-/** What budgets do for a whole server: pipelines of hard commands, and indexes of a server that fills up. */
+/**
+ * Tests budgets on a running server: fairness during a pipeline of expensive commands, and search indexes when memory
+ * reaches maxmemory.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';

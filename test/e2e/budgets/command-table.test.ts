@@ -1,7 +1,7 @@
 /**
- * Every command of the table gets its hardest lines, on large values, in a server with a small heap and small limits
- * (rule "one budget"). No line may end the server, hold up other clients for long, or take much memory. BUDGET_COMMANDS
- * selects commands by a pattern for their names.
+ * Runs worst-case invocations of every command in the command table against large values, on a server with a small heap
+ * and low limits (rule "one budget"). No invocation may crash the server, block other clients for long, or use much
+ * memory. The environment variable BUDGET_COMMANDS is a regular expression that selects commands by name.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Command } from '../../../src/engine/api/command.ts';
@@ -10,14 +10,17 @@ import type { Plant } from '../../support/planted-server.ts';
 import { hostileLines, REPEATS } from './hostile-lines.ts';
 import { MAX_PIECE_MS, WatchedServer } from './watched-server.ts';
 
-/** The heap of 256 MB, the 100 MB of maxmemory, and the server itself. */
+/** Allows for the 256 MB heap, the 100 MB of maxmemory, and the server's own footprint. */
 const MAX_PEAK_BYTES = 600 * 2 ** 20;
-/** If earlier commands have left more resident, the next command gets a new server, so that it may use the heap. */
+/**
+ * If earlier commands leave more resident memory than this, the next command gets a fresh server, so that it can use
+ * the whole heap without exceeding MAX_PEAK_BYTES.
+ */
 const MAX_START_BYTES = MAX_PEAK_BYTES - 256 * 2 ** 20;
 
 /**
- * These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists
- * only.
+ * Commands that run without yielding, in time proportional to argument count × data size, as in Redis and Valkey. They
+ * are tested with short argument lists only.
  */
 const BLOCKS_BY_NATURE: Readonly<Record<string, string>> = {
   'keys scan hscan sscan zscan': 'A pattern can be tried at each byte of each name.',
@@ -29,7 +32,7 @@ const BLOCKS_BY_NATURE: Readonly<Record<string, string>> = {
   'eval eval_ro evalsha evalsha_ro fcall fcall_ro': 'Scripts have limits of their own, and can be killed.',
 };
 
-/** These do not run, because the next lines would meet another server. */
+/** Commands that are not tested, with the reason. Most would change the server state that later invocations rely on. */
 const LEFT_OUT: Readonly<Record<string, string>> = {
   'shutdown replicaof slaveof failover config|set acl|setuser client|pause client|kill': 'They change the server.',
   'flushall flushdb swapdb move': 'They would take the large values away, and no argument can multiply their work.',
@@ -46,7 +49,10 @@ const TESTED = COMMANDS.byId.filter(
   (command) => !command.isContainer && !isLeftOut(command) && SELECTED.test(command.fullName),
 );
 
-/** Returns what is wrong with a command. It ends at the first line that the server does not survive. */
+/**
+ * Runs the worst-case invocations of `command` and describes each violation. Stops at the first invocation that the
+ * server does not survive.
+ */
 async function faultsOf(server: WatchedServer, command: Command): Promise<string[]> {
   const faults: string[] = [];
   let [hasList, hasRun] = [false, false];
@@ -87,7 +93,7 @@ describe.runIf(process.platform === 'linux')('within its budget stays', () => {
 });
 
 const EXISTS = 'export function exists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {';
-/** Each makes EXISTS a command without a bound. */
+/** Injected faults. Each makes EXISTS use one resource without bound, which `faultsOf` must detect. */
 const UNBOUNDED: readonly (readonly [what: string, code: string, fault: RegExp])[] = [
   [
     'work',

@@ -1,17 +1,20 @@
 /**
- * Makes the hardest lines of a command from its description in the table, so that a new command meets them without an
- * edit here. Each line has the required arguments and one optional part. At most one argument has a hostile value, and
- * all that can be repeated is.
+ * Generates worst-case invocations ("lines") of a command from its argument specification in the command table, so that
+ * a new command is covered without editing this file. Each line contains the required arguments and one optional part.
+ * At most one argument gets a hostile value, and repeatable arguments are repeated many times.
  */
 import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import { poolOf } from '../fuzz/argument-values.ts';
 import { nestedArrays, TYPES } from './large-values.ts';
 
-/** Gets the number of the repetition, for arguments that must differ. */
+/** Generates an argument value. `n` is the repetition index, for arguments whose values must be distinct. */
 type Value = (n: number) => string;
 
-/** Features refuse lists beyond their own limits, so shorter ones are tried, too. */
+/**
+ * Lengths of repeated argument lists. Shorter lists are included because features reject lists that exceed their own
+ * limits.
+ */
 export const REPEATS = [90, 1000, 20_000];
 const MAX_LINE_BYTES = 6 * 2 ** 20;
 
@@ -46,8 +49,8 @@ const FILTERS = fixed(
 );
 
 /**
- * The first pattern that matches `<command> <argument>` gives the hostile values. Other arguments get those of their
- * type.
+ * Hostile values by argument. The first pattern that matches `<command> <argument>` applies. Arguments that match no
+ * pattern get the values in BY_TYPE.
  */
 const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
   [/^json\.\S+ path$/, PATHS],
@@ -57,15 +60,15 @@ const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
   [/^ft\.\S+ expression$/, EXPRESSIONS],
   [/^vsim expression$/, FILTERS],
   [/ pattern$/, fixed(`${'*a'.repeat(200)}b`, `*${'a'.repeat(20_000)}b`, '#')],
-  // These are the names of things, times to wait, and programs.
+  // Names, timeouts and script code get no hostile values.
   [/ (index|timeout|script|function|function-code|sha1)$/, []],
 ];
 
-/** Arguments whose first ordinary value of the fuzzer would end the command early. */
+/** Overrides for arguments where the fuzzer's first ordinary value would make the command return early. */
 const ORDINARY: readonly (readonly [RegExp, Value])[] = [
   [/^ft\.create index$/, () => 'new'],
   [/^ft\.(alter|dropindex|alias\w+) index$/, () => 'old'],
-  // Scorers and summaries have work only with words, and all documents have these.
+  // Scorers and summaries only do work if the query contains terms. Every document contains these two terms.
   [/^ft\.(search|hybrid) query$/, () => 'w1 w2'],
   [/^ft\.hybrid vector-field$/, () => '@v'],
   [/^ft\.hybrid vector$/, () => 'abcd'],
@@ -102,9 +105,9 @@ const BY_TYPE: Partial<Record<CommandDocArgument['type'], readonly Value[]>> = {
 
 interface Choices {
   readonly command: Command;
-  /** The key, or the index. */
+  /** Name of the key or search index that the command operates on. */
   readonly subject: string;
-  /** The optional parts and the choices that are taken, which lie inside each other. */
+  /** The selected optional arguments and `oneof` alternatives, as a path from the outermost to the innermost. */
   readonly taken: readonly CommandDocArgument[];
   readonly hostile: readonly [CommandDocArgument, Value] | null;
   readonly repeats: number;
@@ -130,7 +133,10 @@ function valueFor(argument: CommandDocArgument, { command, subject, hostile }: C
   return fixed(isIndex ? subject : poolOf(command.fullName, argument).ordinary[0])[0];
 }
 
-/** Lists lie inside each other, and only the innermost one that is taken is repeated. */
+/**
+ * Returns whether `argument` is repeated in the line. Of nested repeatable arguments, only the innermost selected one
+ * is repeated.
+ */
 function isRepeated(argument: CommandDocArgument, choices: Choices): boolean {
   return argument.multiple === true && !partsOf(argument, choices).some((part) => hasList(part, choices));
 }
@@ -144,11 +150,12 @@ function partsOf(
   { taken }: Choices,
 ): CommandDocArgument[] {
   if (type === 'oneof') return [parts.find((part) => taken.includes(part)) ?? parts[0]];
-  // The fields of an index need different names, and dialect 1 would refuse some of the hostile queries.
+  // Always includes `attribute`, because index fields need distinct names, and `dialect`, because dialect 1 rejects
+  // some of the hostile queries.
   return parts.filter((part) => !part.optional || taken.includes(part) || ['attribute', 'dialect'].includes(part.name));
 }
 
-/** Gets the number of the repetition. */
+/** Generates the arguments for repetition number `n`. */
 type Words = (n: number) => string[];
 
 function wordsOfList(parts: readonly CommandDocArgument[], choices: Choices): Words {
@@ -180,7 +187,10 @@ function wordsOf(argument: CommandDocArgument, choices: Choices): Words {
   };
 }
 
-/** Yields each argument, behind those that it lies in. */
+/**
+ * Yields the path to each argument in the tree: its enclosing arguments, outermost first, followed by the argument
+ * itself.
+ */
 function* pathsOf(
   list: readonly CommandDocArgument[] = [],
   outer: CommandDocArgument[] = [],
@@ -198,7 +208,10 @@ function subjectsOf({ spec }: Command): string[] {
   return spec.group === 'generic' && spec.keys.length > 0 ? ['list', 'json'] : ['string'];
 }
 
-/** Yields the lines of a command, each only once. `repeats` are the lengths of lists. */
+/**
+ * Yields the worst-case invocations of `command`, without duplicates. `repeats` gives the lengths of repeated argument
+ * lists.
+ */
 export function* hostileLines(command: Command, repeats: readonly number[] = REPEATS): Iterable<Line> {
   const name = command.fullName.toUpperCase().split('|');
   const seen = new Set<string>();

@@ -1,5 +1,5 @@
 /**
- * The keys on which the commands of the table run: one of each type, large and awkward. Database 1 keeps the originals.
+ * Fixture keys for the command table test: one large, worst-case value of each type. Database 1 stores pristine copies.
  */
 import type { Command } from '../../support/resp-client.ts';
 
@@ -14,7 +14,7 @@ const DOCUMENT = `{"a":[${numbers(ELEMENTS / 3)}],"b":"${'x'.repeat(2 ** 17)}","
 const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2';
 const JSON_FIELDS = `$.a AS a TEXT $.n AS n NUMERIC $.g AS g GEO $.v AS v ${VECTOR}`;
 
-/** The commands that make each key, by its name, which is also the group of its commands. */
+/** The commands that create each key, by key name. The name equals the command group that operates on the key. */
 const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
   string: (key) => [['SET', key, 'a'.repeat(2 ** 21)]],
   list: (key) => [['RPUSH', key, ...numbers(ELEMENTS), 'a'.repeat(2 ** 20)]],
@@ -43,12 +43,15 @@ const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
 
 export const TYPES = Object.keys(KEYS);
 
-/** Returns the commands that give these keys their first values again. */
+/** Returns the commands that restore the keys named in `types` from their copies in database 1. */
 export function restoring(types: readonly string[]): Command[] {
   return [['SELECT', 1], ...types.map((type) => ['COPY', type, type, 'DB', 0, 'REPLACE']), ['SELECT', 0]];
 }
 
-/** Returns the commands that make all keys, and the indexes `hashes` and `documents`, whose keys begin with `doc:`. */
+/**
+ * Returns the commands that create all fixture keys, and the search indexes `hashes` and `documents` over the key
+ * prefix `doc:`.
+ */
 export function filling(): Command[] {
   const shortKeys = numbers(200).flatMap((i) => [
     ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i, 'g', '0,0', 'v', 'abcd'],

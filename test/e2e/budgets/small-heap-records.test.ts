@@ -1,4 +1,7 @@
-/** A write that a server with a larger heap has accepted never fills the heap of the server that replays it. */
+/**
+ * Checks that replaying a write that was accepted by a server with a larger heap never exhausts the heap of the
+ * replaying server.
+ */
 import { afterEach, expect, test } from 'vitest';
 import type { Command } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -25,7 +28,8 @@ test('a replica applies what fits, then stops and says why; a start names the re
   const client = await master.connect();
   const info = async (): Promise<string> => String(await replica.must('INFO', 'replication'));
   await waitUntil('the link', async () => (await info()).includes('master_link_status:up'));
-  // Each of these nearly fills the share of a record, so the replica ends if an estimate is far too low.
+  // Each write needs nearly the whole heap budget of one record, so the replica crashes if the heap estimate for that
+  // write is far too low.
   const writes: [string, Command][] = [
     ['1.5', ['JSON.NUMMULTBY', 'j', '$[*]', 1.1]],
     ['{}', ['JSON.MERGE', 'j', '$..*', '{"a":1}']],

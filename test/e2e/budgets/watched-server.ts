@@ -1,7 +1,7 @@
 /**
- * A server with a small heap and small limits, and what each line costs it. Work is the CPU time that the kernel counts
- * for the process between two replies to a bystander, so it does not depend on the load of the machine, nor on what a
- * handler says of itself.
+ * Runs a server with a small heap and low limits, and measures the cost of each command invocation. Work is measured as
+ * the process CPU time, reported by the kernel, between two replies to a second client (the bystander). The measurement
+ * therefore depends neither on machine load nor on a handler's own accounting.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -13,9 +13,15 @@ import type { Line } from './hostile-lines.ts';
 import { filling, restoring, TYPES } from './large-values.ts';
 
 const MS_PER_TICK = 10;
-/** A bounded line takes a fraction of this in one piece, and an unbounded one a multiple. */
+/**
+ * Limit on the CPU time during which no other client is served. Bounded commands use a fraction of it, and unbounded
+ * commands use a multiple.
+ */
 export const MAX_PIECE_MS = 6000;
-/** A command in steps may go on for its whole timeout. The client leaves after this much. */
+/**
+ * CPU time after which the client disconnects, because a command that runs in steps could otherwise continue until its
+ * timeout.
+ */
 const MAX_WATCHED_MS = 400;
 const LIMITS = {
   maxmemory: '100mb',
@@ -23,7 +29,7 @@ const LIMITS = {
 } as const;
 
 export interface Cost {
-  /** The longest time of the CPU in which no other client was served. */
+  /** The longest stretch of CPU time during which no other client was served. */
   pieceMs: number;
   peakBytes: number;
   /** The beginning of the reply. */
@@ -53,7 +59,7 @@ export class WatchedServer {
     return server;
   }
 
-  /** False if a line has ended the server, or has held it for too long. */
+  /** False if a command crashed the server, or blocked it for so long that it was killed. */
   get isAlive(): boolean {
     return !this.bystander.isLost;
   }
@@ -81,8 +87,8 @@ export class WatchedServer {
   }
 
   /**
-   * Runs a line, with the work that it leaves to the background, and undoes its changes. If the server ends, both
-   * figures are Infinity.
+   * Runs one invocation, including the background work that it triggers, and then reverts its changes. If the server
+   * crashes, `pieceMs` and `peakBytes` are Infinity.
    */
   async run({ words, subject }: Line, writes: boolean): Promise<Cost> {
     const { bystander } = this;
@@ -113,7 +119,7 @@ export class WatchedServer {
     const cost: Cost = { pieceMs: 0, peakBytes: 0, reply: '' };
     const socket = net.connect(this.process.port, '127.0.0.1');
     socket.on('data', (bytes) => (cost.reply ||= bytes.toString('latin1', 0, 100).split('\r')[0]));
-    // The server closes the connection of a reply that passes the limit.
+    // The server closes the connection if the reply exceeds the client output buffer limit.
     socket.on('error', () => {});
     socket.write(request);
     const beganMs = this.cpuMs();

@@ -18,21 +18,23 @@ export interface BlockingRace {
 }
 
 export interface RaceOutcome {
-  /** The elements that reached no consumer, and those that reached several. */
+  /**
+   * `lost` lists the elements that reached no consumer, and `doubled` the elements that were delivered more than once.
+   */
   readonly lost: string[];
   readonly doubled: string[];
 }
 
 const END = 'end';
 
-/** Runs a race to its end, on an otherwise empty set of keys. */
+/** Runs the race to completion. The keys under `race.prefix` must be empty at the start. */
 export async function blockingRace(server: ServerProcess, race: BlockingRace): Promise<RaceOutcome> {
   const { keys, producers, consumers, elements, prefix } = race;
   const lists = Array.from({ length: keys }, (_, n) => `${prefix}:${n}`);
   const fed = lists.map((list, n) => (n < keys / 2 ? `${list}:in` : list));
   const taken: string[] = [];
   const take = async (client: RespClient, n: number): Promise<void> => {
-    // several keys over several shards, in different orders
+    // Each consumer blocks on all lists, which span several shards, in a different order.
     const order = lists.map((_, i) => lists[(i + n) % keys]);
     for (;;) {
       const reply = await client.call('BLPOP', ...order, 0);

@@ -28,7 +28,7 @@ async function raceOnce(server: ServerProcess, round: number): Promise<void> {
     listRace(server, { clients: 4, transactions: 20, keys: keys('list'), seed: plan.seed }),
     blockingRace(server, { keys: 4, producers: 3, consumers: 4, elements: 30, prefix: `queue:${round}` }),
   ]);
-  // the checker accepts a command whose connection was lost
+  // Asserts that every command got a reply, because the linearizability checker alone would accept lost connections.
   expect([...single.operations, ...group.operations].filter(({ returnMs }) => returnMs === Infinity)).toEqual([]);
   expectLinearizable(single.operations);
   expectLinearizable(group.operations, () => 'group');

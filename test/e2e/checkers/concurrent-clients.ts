@@ -3,7 +3,7 @@ import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { History } from './history.ts';
 
-/** A repeatable sequence of numbers below `limit`; not for statistics. */
+/** Returns a seeded xorshift32 generator of integers in [0, `limit`). Reproducible, but not of statistical quality. */
 export function dice(seed: number): (limit: number) => number {
   let state = (seed ^ 0x9e3779b9) | 1;
   return (limit) => {
@@ -16,12 +16,12 @@ export function dice(seed: number): (limit: number) => number {
 
 export interface Race {
   readonly clients: number;
-  /** Pipelines each client sends, one after the other. */
+  /** Number of pipelines that each client sends, one after the other. */
   readonly pipelines: number;
-  /** Commands of one pipeline. */
+  /** Number of commands per pipeline. */
   readonly depth: number;
   readonly seed: number;
-  /** The next command of a client. */
+  /** Generates a client's next command. `roll` is that client's random number generator. */
   readonly command: (roll: (limit: number) => number, client: number) => Command;
 }
 
@@ -51,7 +51,7 @@ function onePipeline(
   return history.run(client, connection, commands);
 }
 
-/** Any single-key command the string model knows, on one of the keys; values are never written twice. */
+/** Generates random single-key commands from the string model, on one of `keys`. Each value that is set is unique. */
 export function singleKeyCommand(keys: readonly string[]): Race['command'] {
   let tokens = 0;
   return (roll) => {
@@ -73,7 +73,10 @@ export function singleKeyCommand(keys: readonly string[]): Race['command'] {
   };
 }
 
-/** The same with values so long that their bytes move outside the latch. */
+/**
+ * Generates single-key commands like `singleKeyCommand`, with values of `valueBytes` bytes. Used for values large
+ * enough to be copied outside the latch.
+ */
 export function longValueCommand(keys: readonly string[], valueBytes: number): Race['command'] {
   let tokens = 0;
   return (roll) => {
@@ -102,7 +105,7 @@ export function counterCommand(keys: readonly string[]): Race['command'] {
   };
 }
 
-/** Commands over several keys of one group, which lie in different shards. */
+/** Generates mostly multi-key commands on `keys`, a group of keys that spans several shards. */
 export function groupCommand(keys: readonly string[]): Race['command'] {
   let tokens = 0;
   return (roll) => {

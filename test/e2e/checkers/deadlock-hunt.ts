@@ -17,10 +17,10 @@ import type { Roll } from './list-append-clients.ts';
 
 export interface Hunt {
   readonly seconds: number;
-  /** On a slow machine the hunt takes longer, until it has done this much. */
+  /** Minimum amount of work. On a slow machine, the run continues past `seconds` until these counts are reached. */
   readonly min: Pick<HuntResult, 'requests' | 'handedOver' | 'snapshots'>;
   readonly seed: number;
-  /** A reply that takes longer is a stall. */
+  /** A reply that takes longer than this is reported as a stall. */
   readonly stallMs: number;
 }
 

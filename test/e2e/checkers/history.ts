@@ -13,7 +13,7 @@ export class History {
     return this.clients++;
   }
 
-  /** Sends the commands as one pipeline and records each with the time its own reply came. */
+  /** Sends the commands as one pipeline and records each command with the arrival time of its own reply. */
   async run(client: number, connection: RespClient, commands: readonly Command[]): Promise<void> {
     const callMs = performance.now();
     const replies = connection.pipelineEach(commands);

@@ -47,8 +47,8 @@ export function noiseCommand(roll: Roll): Command {
 }
 
 /**
- * ARGV holds the steps as JSON. A guarded step may fail, while an unguarded failure ends the script. It returns its
- * last argument.
+ * Lua script that runs the JSON-encoded steps in ARGV and returns its last argument. A `guarded` step uses
+ * `redis.pcall` and may fail; a failure in any other step aborts the script.
  */
 const RUN = `
 for i = 1, #ARGV - 1 do

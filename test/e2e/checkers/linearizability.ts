@@ -1,12 +1,12 @@
 /**
- * Is there an order of these operations, each at one moment between its call and its return, that explains every
- * output? Wing and Gong's search with Lowe's cache: states already tried for the same set of linearized operations are
- * not tried again.
+ * Linearizability checker. Searches for a total order of the operations, each taking effect at one point between its
+ * call and its return, that explains every output. Uses the Wing and Gong algorithm with Lowe's memoization: a state
+ * that was already explored for the same set of linearized operations is skipped.
  */
 
-/** One operation of a history. Times are of one clock. */
+/** One operation of a history. All times in a history come from the same clock. */
 export interface Operation<Input, Output> {
-  /** Who sent it. A client's operations take effect in the order of its calls, also when it pipelines them. */
+  /** Id of the sending client. A client's operations must take effect in call order, even when they are pipelined. */
   readonly client: number;
   readonly callMs: number;
   /** This is Infinity if no reply came: the operation may have taken effect at any later time, or never. */
@@ -16,19 +16,22 @@ export interface Operation<Input, Output> {
   readonly output: Output | undefined;
 }
 
-/** What the object under test should do, one operation at a time. States are values: never changed in place. */
+/** Sequential specification of the object under test. States are immutable: `apply` must not modify its argument. */
 export interface Model<State, Input, Output> {
   readonly initial: State;
   apply(state: State, input: Input): { state: State; output: Output };
   same(a: Output, b: Output): boolean;
-  /** Equal states have equal keys, different states different ones. */
+  /** Returns the memoization key of a state. Two states must have the same key exactly if they are equal. */
   key(state: State): string;
   isRead(input: Input): boolean;
 }
 
 export type Verdict<Op> =
   | { readonly kind: 'linearizable' }
-  /** `explained` is the longest order that was found, `stuck` the operation that returned before it fitted anywhere. */
+  /**
+   * `explained` is the longest valid partial order found. `stuck` is the operation whose return was reached before it
+   * could be linearized.
+   */
   | { readonly kind: 'violation'; readonly explained: readonly Op[]; readonly stuck: Op }
   | { readonly kind: 'undecided'; readonly steps: number };
 
@@ -47,8 +50,9 @@ export function checkLinearizable<State, Input, Output>(
 const HEAD = 0;
 
 /**
- * Calls and returns in order of time form a doubly linked list; list position 2i+1 is the call of operation i, 2i+2 its
- * return, 0 the head. Linearizing an operation takes both out, going back puts them in again.
+ * Backtracking search over a doubly linked list of call and return events in time order. Node 2i+1 is the call of
+ * operation i, node 2i+2 is its return, and node 0 is the head. Linearizing an operation unlinks both of its nodes;
+ * backtracking relinks them.
  */
 class Search<State, Input, Output> {
   private readonly model: Model<State, Input, Output>;
@@ -56,7 +60,7 @@ class Search<State, Input, Output> {
   private readonly maxSteps: number;
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
-  /** The operation this client sent just before, or -1. */
+  /** For each operation, the index of the same client's previous operation, or -1. */
   private readonly before: Int32Array;
   private readonly linearized: Uint8Array;
   private readonly zobrist: Int32Array;
@@ -115,7 +119,10 @@ class Search<State, Input, Output> {
     return { kind: 'linearizable' };
   }
 
-  /** The state after `op`, or null where it does not fit here or was tried from here. */
+  /**
+   * Returns the state after linearizing `op` next. Returns null if that would violate the client's call order or the
+   * recorded output, or if the resulting configuration was already explored.
+   */
   private tryNext(op: number, state: State): { state: State } | null {
     if (this.before[op] >= 0 && this.linearized[this.before[op]] === 0) return null;
     const { input, output, returnMs } = this.ops[op];
@@ -161,7 +168,7 @@ class Search<State, Input, Output> {
   private linkByTime(): void {
     const time = (at: number) => (at % 2 === 1 ? this.ops[(at - 1) >> 1].callMs : this.ops[(at - 1) >> 1].returnMs);
     const order = Array.from({ length: 2 * this.ops.length }, (_, i) => i + 1);
-    // at the same time a call comes before a return: the operations may have overlapped
+    // On equal timestamps, calls sort before returns, because the operations may have overlapped.
     const byTime = (a: number, b: number) => {
       const [left, right] = [time(a), time(b)];
       return left < right ? -1 : left > right ? 1 : (b % 2) - (a % 2) || a - b;

@@ -1,5 +1,5 @@
 /**
- * Clients that run transactions of list appends and reads on a server, and note what they saw for the list-append
+ * Clients that run transactions of list appends and reads on a server, and record the history for the list-append
  * checker.
  */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -66,7 +66,7 @@ export function withReply(op: Append | Read, reply: Reply): Append | Read {
   return op.kind === 'append' ? op : { ...op, values: (reply as readonly Reply[]).map(String) };
 }
 
-/** One command without MULTI. */
+/** Runs one operation as a plain command, without MULTI. */
 async function alone(connection: RespClient, client: number, op: Append | Read): Promise<ListTransaction> {
   const callMs = performance.now();
   const reply = await connection.call(...commandOf(op));
@@ -107,7 +107,10 @@ export async function watchedTransaction(
   return { client, callMs, returnMs, outcome, operations };
 }
 
-/** Clients that move money between accounts by three kinds of transactions; returns every sum that a reader saw. */
+/**
+ * Runs clients that transfer money between accounts in transactions, with and without WATCH, and that read the total
+ * balance. Returns every total that was read.
+ */
 export async function bankRace(server: ServerProcess, plan: ListRace): Promise<number[]> {
   const sums: number[] = [];
   await Promise.all(

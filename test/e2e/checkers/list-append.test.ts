@@ -46,7 +46,10 @@ test('a transaction with an unknown outcome may or may not have taken effect', (
   expect(checkListAppend([unknown, ...inTime(t(r('x')))])).toEqual([]);
 });
 
-/** Transactions of random appends and reads in one order, with times that overlap and agree with it. */
+/**
+ * Generates a serial history of random append and read transactions, with overlapping call intervals that are
+ * consistent with the serial order.
+ */
 function serial(seed: number, count: number): ListTransaction[] {
   const roll = dice(seed);
   const lists = new Map<string, string[]>();

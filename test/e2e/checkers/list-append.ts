@@ -1,15 +1,17 @@
 /**
- * Strict serializability of transactions of list appends and whole-list reads, by cycles in the graph of their
- * dependencies: the method of Elle's list-append checker.
+ * Checks strict serializability of transactions of list appends and whole-list reads by searching their dependency
+ * graph for cycles, as Elle's list-append checker does.
  *
- * Each appended value is unique, so a read of a list tells the order of all appends to it (the *version order* of the
- * key is its longest read), and every transaction's position among the others of that key:
+ * Each appended value is unique, so a read reveals the order of all earlier appends to that list. The longest read of a
+ * key is its *version order*. The graph has an edge from transaction A to transaction B in these cases:
  *
- *   wr   it appended the last value of what the other read        ww   it appended the value before one of the other's
- *   rw   it read the list as it was before the other appended     rt   it got its reply before the other was sent
+ *   wr   A appended the last value that B read
+ *   ww   A appended the value directly before a value that B appended
+ *   rw   A read the list as it was before B appended to it
+ *   rt   A received its reply before B was sent (real-time order)
  *
- * Serializable transactions form no cycle. `fail` means that a transaction had no effect, and `info` that its outcome
- * is unknown.
+ * A strictly serializable history has no cycle. The outcome `fail` means that a transaction had no effect, and `info`
+ * means that its outcome is unknown.
  */
 export type Outcome = 'ok' | 'fail' | 'info';
 
@@ -278,7 +280,10 @@ function components(edges: readonly (readonly Edge[])[], allowed?: (edge: Edge) 
   return found;
 }
 
-/** The name of the weakest level that a component's cycles violate. */
+/**
+ * Returns the anomaly name (G0, G1c, G-single or G2-item, possibly with `-realtime`) for the weakest isolation level
+ * that the component's cycles violate.
+ */
 function classify(edges: readonly (readonly Edge[])[], component: readonly number[]): string {
   const inside = new Set(component);
   const own = edges.map((list, node) => (inside.has(node) ? list.filter((edge) => inside.has(edge.to)) : []));

@@ -1,4 +1,7 @@
-/** No reply is lost, doubled or out of order while connections move. MOVES=100000 runs longer. */
+/**
+ * Checks that no reply is lost, duplicated or reordered while connections move between workers. MOVES=100000 runs
+ * longer.
+ */
 import { afterEach, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';

@@ -1,6 +1,7 @@
 /**
- * Clients work while their connections move from worker to worker. Each client counts with INCR in a key of its own, so
- * a command that is lost, doubled or out of order shows in the replies or in the final count. So does a lost SELECT.
+ * Clients send commands while their connections move between workers. Each client increments its own key, so a lost,
+ * duplicated or reordered command shows in the replies or in the final count. Losing the selected database shows in the
+ * same way.
  */
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -26,7 +27,8 @@ async function rawClient(server: ServerProcess, count: (client: RespClient, time
 }
 
 /**
- * A client that sends `before` and `after` around each INCR, each in a write of its own. The last reply has the count.
+ * Creates a client that sends the commands `before` and `after` around each INCR, with one socket write per command.
+ * The reply to the last command contains the count.
  */
 function stepwise(server: ServerProcess, key: string, before: Command[], after: Command[]): Promise<CountingClient> {
   let previous: Promise<unknown> = Promise.resolve();
@@ -69,20 +71,23 @@ const CLIENTS: Record<string, (server: ServerProcess, key: string) => Promise<Co
   blocking: (server, key) => stepwise(server, key, [['BLPOP', 'nothing', 0.001]], []),
 };
 
-/** The libraries throw outside any promise on an extra reply, so servers with planted faults get only these clients. */
+/**
+ * Clients that use no Redis library. Servers with injected faults are tested only with these, because the libraries
+ * throw an uncaught exception on an unexpected extra reply.
+ */
 export const RAW_CLIENTS = ['split frames', 'transactions', 'blocking'];
 
 async function movesOf(client: RespClient): Promise<number> {
   const reply = String(await client.must('INFO', 'stats'));
   const moves = /connection_moves:(\d+)/.exec(reply);
-  // this connection moves, too
+  // This connection is also moved between workers, so it can receive a wrong reply.
   if (moves === null) throw new Error(`INFO got ${reply}`);
   return Number(moves[1]);
 }
 
 /**
- * Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than
- * `timeoutMs`.
+ * Runs until the server has moved connections `moves` times. Throws at the first wrong reply, or if a reply takes
+ * longer than `timeoutMs`.
  */
 export async function moveRace(
   server: ServerProcess,
@@ -103,7 +108,7 @@ export async function moveRace(
   };
   const counting = clients.flatMap((counter) => {
     const { key, client } = counter;
-    // several at a time, so that commands arrive while replies are on their way
+    // Runs three loops per client, so that commands arrive while earlier replies are still in flight.
     return repeat(3, async () => {
       for (let round = 0; !isOver; round++) {
         const expected = repeat(1 + (round % 7), () => ++counter.sent);

@@ -16,7 +16,10 @@ test.each([1, 2, 8])('with %i workers, no reader sees a flag before its data', a
   expect(await pipelineOrderRace(server, 'race', 150)).toBe(null);
 });
 
-/** It sorts only writes, whose replies are all the same. So the clients can tell only by the data. */
+/**
+ * Injected fault that reorders a pipeline by shard. It reorders only writes, whose replies are identical, so clients
+ * can detect it only from the data.
+ */
 const SORTED_BY_SHARD: Plant = {
   file: 'src/engine/dispatch/pipeline-reader.ts',
   text: '    this.count = count;\n',

@@ -98,7 +98,10 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
   });
 });
 
-/** Pairs of operations by different clients that were under way at the same time (neighbours by call time only). */
+/**
+ * Counts pairs of concurrent operations from different clients. Only operations that are adjacent in call order are
+ * compared.
+ */
 function overlaps(operations: readonly { client: number; callMs: number; returnMs: number }[]): number {
   const byCall = [...operations].sort((a, b) => a.callMs - b.callMs);
   return byCall.filter((op, i) => i > 0 && byCall[i - 1].client !== op.client && byCall[i - 1].returnMs > op.callMs)

@@ -15,7 +15,10 @@ const TRANSACTIONS = Number(process.env['RACE_TRANSACTIONS'] ?? 600);
 const SEED = seedOf('RACE_SEED');
 const ACCOUNTS = 8;
 const EACH = 1000;
-/** On an idle machine a script rarely needs a busy shard, so rounds repeat until one was rolled back. */
+/**
+ * On an idle machine a script rarely finds a shard's latch busy, so the test repeats rounds, up to this limit, until a
+ * script has been rolled back.
+ */
 const MAX_ROUNDS = 50;
 
 const servers = new ServerGroup();
@@ -78,7 +81,10 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
 test('a script takes all latches only if it may write and declares keys of many shards', async () => {
   const server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 1, shards: 16 } });
   const client = await server.connect();
-  /** The time of a script is charged to the shards that it has latched. */
+  /**
+   * Runs a script that declares `keys` keys, and returns the number of shards with nonzero busy time. A script's run
+   * time is charged to every shard whose latch it holds.
+   */
   const busyShardsAfter = async (name: string, keys: number): Promise<number> => {
     const names = Array.from({ length: keys }, (_, n) => `key:${n}`);
     await client.must(name, 'for i = 1, 1e6 do end', keys, ...names);

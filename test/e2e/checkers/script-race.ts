@@ -14,9 +14,9 @@ import { commandOf, plannedOperations, type Roll, watchedTransaction, withReply 
 
 export interface ScriptRace {
   readonly clients: number;
-  /** The total for all clients. */
+  /** Total number of transactions across all clients. */
   readonly transactions: number;
-  /** Lists that are in use at a time. */
+  /** Number of lists in use at any time. */
   readonly lists: number;
   readonly prefix: string;
   readonly seed: number;
@@ -123,7 +123,7 @@ function words(planned: readonly (Append | Read)[], stumbleAt: number, endAt: nu
   ]);
 }
 
-/** One of the ways in which a script is called. */
+/** Picks a random way to invoke the script: EVAL, EVALSHA or FCALL, with all, one or none of its keys declared. */
 function callOf(roll: Roll, planned: readonly (Append | Read)[], args: readonly string[]): Command {
   const keys = [...new Set(planned.map(({ key }) => key))];
   const declared = [keys.length, ...keys];
@@ -180,7 +180,7 @@ function beforeTheEnd(planned: readonly (Append | Read)[], reply: Reply): Append
   return planned.filter((op) => op.kind === 'append');
 }
 
-/** A script and plain commands in one transaction. */
+/** Runs the planned operations in one MULTI/EXEC, partly as plain commands and partly in a script. */
 async function inMulti(
   connection: RespClient,
   client: number,
@@ -235,7 +235,7 @@ export interface Statement {
 
 export interface Bank {
   readonly clients: number;
-  /** The total for all clients. */
+  /** Total number of transactions across all clients. */
   readonly transactions: number;
   readonly accounts: readonly string[];
   readonly seed: number;

@@ -3,7 +3,7 @@ import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
 import type { Model, Operation } from './linearizability.ts';
 
-/** Key to value; absent keys are not in it. */
+/** Maps each existing key to its value. */
 type State = ReadonlyMap<string, string>;
 
 export type StringOperation = Operation<Command, Reply>;

@@ -10,7 +10,7 @@ export interface GroupRead {
   readonly values: readonly Reply[];
 }
 
-/** Reads of groups that were only written as a whole and nevertheless show different tokens. */
+/** Returns the reads that saw different tokens within a group whose keys are only ever written together. */
 export function tornReads(reads: readonly GroupRead[]): GroupRead[] {
   return reads.filter(({ values }) => values.some((value) => value !== values[0]));
 }

@@ -52,7 +52,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
   test('node-redis: a consumer group blocks for stream entries in RESP3', async () => {
     const connect = async () => {
       const client = createClient({ socket: { port: server.port, host: '127.0.0.1' }, RESP: 3 });
-      client.on('error', () => {}); // the commands' own promises say what went wrong
+      client.on('error', () => {}); // Errors are reported through each command's promise.
       closers.push(() => client.destroy());
       return client.connect();
     };
@@ -102,7 +102,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
       'latency-monitor-threshold',
       waitedMs,
     );
-    // Any command can be slow on a busy machine, but blocked time that is counted would show in every round.
+    // Retries because any command can be slow on a busy machine. If blocked time were counted, every round would fail.
     await waitUntil('a round in which no call counts as slow', async () => {
       await admin.must('CONFIG', 'RESETSTAT');
       await admin.must('SLOWLOG', 'RESET');
@@ -203,7 +203,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
 
 function io(): Redis {
   const client = new Redis({ port: server.port, host: '127.0.0.1' });
-  client.on('error', () => {}); // the commands' own promises say what went wrong
+  client.on('error', () => {}); // Errors are reported through each command's promise.
   closers.push(() => client.disconnect());
   return client;
 }

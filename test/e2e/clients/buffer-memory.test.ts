@@ -1,4 +1,7 @@
-/** The buffers of clients cost few keys and go back to the system, and a container's limit reaches the workers. */
+/**
+ * Checks that client buffers stay small under maxmemory and are released to the operating system, and that workers
+ * enforce a container's memory limit.
+ */
 import net from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
@@ -24,7 +27,8 @@ test('with maxmemory, a client that does not read holds about one reply, and lat
   client.pause();
   const replies = client.pipeline(Array.from({ length: 500 }, () => ['GET', 'k']));
   await waitUntil('the socket is full', async () => (await infoNumber(admin, 'client_recent_max_output_buffer')) > 0);
-  // Each round trip is an iteration of the event loop, in which a connection that is not paused would go on.
+  // Each round trip takes an event loop turn, in which the server would buffer more replies if it had not paused the
+  // connection.
   for (let i = 0; i < 50; i++) expect(await infoNumber(admin, 'mem_clients_normal')).toBeLessThan(250_000);
   client.resume();
   expect((await replies).filter((reply) => reply === value)).toHaveLength(500);
@@ -34,9 +38,9 @@ test('the buffers of a huge request and its reply go back to the system', async 
   const server = await servers.start({ command: SKEIN, skeinOptions });
   const client = await server.connect();
   const before = await infoNumber(client, 'used_memory_rss');
-  // The key is hashed, which caches a view of the request. The command stores nothing.
+  // Hashing the key caches a view of the request buffer, which must not keep that buffer alive. LPOS stores nothing.
   expect(await client.must('LPOS', 'a key of some length', Buffer.alloc(120 * MIB))).toBeNull();
-  // RespClient would copy the reply again for each piece of it.
+  // Uses a raw socket, because RespClient would copy the whole reply again for each chunk received.
   const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
   socket.resume().write(frame(['ECHO', Buffer.alloc(120 * MIB)]));
   await waitUntil('the reply has come', () => socket.bytesRead > 120 * MIB);

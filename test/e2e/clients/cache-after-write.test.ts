@@ -17,7 +17,7 @@ const isStock = serverUnderTest().kind === 'stock';
 /** There are more keys than shards, so that every shard has some. */
 const keyOf = (round: number) => `key${round % 13}`;
 
-/** Ways to write; the last command of each changes the key. */
+/** Command sequences that write a key, by name. The last command of each sequence modifies the key. */
 const WAYS: Record<string, (key: string, round: number) => Command[]> = {
   SET: (key, round) => [['SET', key, round]],
   'MSET over several shards': (key, round) => [['MSET', key, round, 'other', round, 'third', round]],

@@ -8,7 +8,7 @@ export class CachingClient {
   invalidations = 0;
   private readonly waiting: ((reply: Reply) => void)[] = [];
   private answers = 0;
-  /** Commands of this turn, which leave in one write. */
+  /** Commands queued since the last flush. A microtask sends them in one socket write. */
   private output: Buffer[] = [];
   private input = Buffer.alloc(0);
   private readonly socket: net.Socket;
@@ -18,12 +18,12 @@ export class CachingClient {
   constructor(port: number, ...tracking: Command) {
     this.socket = net.connect(port, '127.0.0.1');
     this.socket.setNoDelay(true);
-    this.socket.on('error', () => {}); // `lost` tells those who wait for a reply
+    this.socket.on('error', () => {}); // Callers learn of a failure through `lost`.
     this.socket.on('data', (bytes) => this.take(bytes));
     this.lost = new Promise((_, reject) =>
       this.socket.on('close', () => reject(new ConnectionLost('connection closed'))),
     );
-    this.lost.catch(() => {}); // seen by those who wait for a reply
+    this.lost.catch(() => {}); // Prevents an unhandled rejection. `call` reports the failure.
     this.send(['HELLO', '3']);
     this.send(['CLIENT', 'TRACKING', 'ON', ...tracking]);
   }

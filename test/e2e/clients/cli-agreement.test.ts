@@ -30,7 +30,7 @@ const redisCli = (args: readonly string[], input = '') =>
 const skeinCli = (args: readonly string[], input = '') =>
   run(process.execPath, [...SKEIN.args, 'cli', ...withServer(args)], Buffer.from(input), { REDISCLI_AUTH: PASSWORD });
 
-/** Ids of connections differ. */
+/** Removes connection ids from the output, because they differ between runs. */
 function withoutIds({ code, stdout, stderr }: Finished): Finished {
   return { code, stderr, stdout: stdout.replace(/(\bid"?[\n:, =>]+(\d+\) )?(\(integer\) )?)\d+/g, '$1') };
 }
@@ -125,7 +125,7 @@ describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
 
   test.each([...FORMATS, '-3'])('replies with %s', (format) => expectAgreement([format], REPLIES));
 
-  // redis-cli 7.0 cannot leave its subscriptions
+  // Needs the reference redis-cli, because version 7.0 cannot leave subscribed mode.
   test.skipIf(reference === null).each([[['--no-raw']], [['-3', '--no-raw']], [['--csv']]])(
     'subscriptions with %s',
     (args) => expectAgreement(args, MESSAGES),

@@ -55,7 +55,7 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     const program = await open();
     await program.type('copy ', 'source destination [DB destination-db] [REPLACE]');
     expect(await program.type('a b replace ', '[DB destination-db]')).not.toContain('[REPLACE]');
-    // no hint stays in the finished line
+    // The hint is erased when the line is submitted.
     expect(await program.type('\r', '(integer) 0\n')).not.toContain('DB');
     // Pressing Enter with the cursor inside a line submits the whole line.
     await program.type('echo wordsx', 'wordsx');

@@ -1,4 +1,4 @@
-/** COMMANDLOG: large requests and replies, alone and within pipelines, and those of clients that waited. */
+/** Tests COMMANDLOG entries for large requests and replies, for single commands and within pipelines. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -23,7 +23,7 @@ beforeEach(async () => {
   }
 });
 
-/** Sizes and first words of the entries, oldest first. */
+/** Returns the first two arguments and the size in bytes of each log entry, oldest first. */
 async function entries(type: string): Promise<[string, number][]> {
   const found = (await client.must('COMMANDLOG', 'GET', '-1', type)) as [number, number, number, string[]][];
   return found.map(([, , bytes, args]): [string, number] => [args.slice(0, 2).join(' '), bytes]).reverse();

@@ -9,7 +9,9 @@ const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
 const KEY = 'k'.repeat(20_000);
-/** 80 MB of events for two keys, between two changes that the bystanders want. */
+/**
+ * Emits 80 MB of keyspace events for two keys, between two changes to `other`, the key that the bystanders listen to.
+ */
 const CHANGES = `redis.call('set', 'other', 1)
   for i = 1, 4000 do redis.call('incr', KEYS[1] .. i % 2) end
   redis.call('del', 'other')`;
@@ -53,7 +55,7 @@ test.each<[string, string, Command | null]>([
   expect([idle, subscriber, caching].map(({ pushes }) => pushes.length)).toEqual([0, 2, 0]);
   expect(JSON.stringify(broadcast.pushes)).toContain('other');
   for (const client of bystanders) client.close();
-  // The client that has missed records must not stay connected.
+  // The client that subscribed to the burst has missed events, so the server must disconnect it.
   await waitUntil('only the writer is left', async () =>
     /connected_clients:1\r/.test(String(await writer.must('INFO'))),
   );

@@ -1,6 +1,7 @@
 /**
- * One table: every way to send a command, against every observer of commands. Redis 8.8 runs the rows that it has, so
- * the expectations are its behaviour. docs/guide/differences.md lists the exceptions.
+ * Test matrix of every way to send a command against every observer of commands (statistics, SLOWLOG, MONITOR and so
+ * on). The rows that Redis 8.8 supports also run against Redis, so the expectations match its behaviour.
+ * docs/guide/differences.md lists the exceptions.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { RespClient } from '../../support/resp-client.ts';
@@ -8,9 +9,9 @@ import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { blockedSender, type Sender, type Way, type Words, waysToSend } from './ways-to-send.ts';
 
-/** More than the first calls of a command, which are always timed. */
+/** Exceeds the number of initial calls of a command that are always timed, so that later calls are covered as well. */
 const CALLS = 20;
-/** Attached threads report late, and pushes use another connection. */
+/** Polling options. Attached threads report statistics with a delay, and push messages arrive on another connection. */
 const EVENTUALLY = { timeout: 60_000, interval: 25 };
 const REDIS = referenceServer('redis-8.8');
 
@@ -22,7 +23,7 @@ interface Probe {
 }
 const WRITES: Probe[] = [
   { name: 'INCR', event: 'incrby', args: (key) => [key] },
-  // MSET does not fit a pipeline batch.
+  // MSET cannot run in a pipeline batch, so it covers the fallback path.
   { name: 'MSET', event: 'set', args: (key) => [key, 'value'] },
 ];
 const READ: Probe = { name: 'GET', event: 'keymiss', args: (key) => [key] };
@@ -159,7 +160,7 @@ function testFailedRead(): void {
   });
 }
 
-/** Sampling leaves reads on their fast paths, unlike the observers above. */
+/** Tests HOTKEYS with sampling. Unlike the observers above, sampling keeps reads on their fast paths. */
 function testSampledRead(): void {
   test('HOTKEYS with SAMPLE 256 finds the key of a read', async () => {
     await admin.must('HOTKEYS', 'START', 'METRICS', 1, 'NET', 'SAMPLE', 256);
@@ -172,7 +173,10 @@ function testSampledRead(): void {
   });
 }
 
-/** HGET is timed only by sampling. No machine copies 40 MB within the threshold of a millisecond. */
+/**
+ * Checks that a slow HGET is logged, although HGET calls are normally timed only by sampling. Copying 40 MB exceeds the
+ * 1 ms threshold on any machine.
+ */
 function testLargeRead(way: Way): void {
   test('a quick command that is slow for its size is in SLOWLOG, LATENCY and COMMANDLOG', async () => {
     await admin.must('HSET', 'hash', 'small', 'x', 'large', 'x'.repeat(40_000_000));
@@ -189,9 +193,10 @@ function testLargeRead(way: Way): void {
     const words = way.outerCommand?.(large) ?? large;
     await expect.poll(() => logged(words[0], 'SLOWLOG', 'GET', '-1'), EVENTUALLY).toContainEqual(words);
     expect(String(await admin.must('LATENCY', 'LATEST'))).toContain('command');
-    // An attached read occupies no worker, so it is no evidence for `skein tune --live`.
+    // A read in an attached thread occupies no worker, so it is not reported in INFO load, which `skein tune --live`
+    // reads.
     if (!way.name.includes('ownThread')) expect(await info('load')).toContain(`slow_calls_${words[0].toLowerCase()}:`);
-    // The reply to a script's call does not leave the server.
+    // The reply to a command called by a script is never sent to the client, so it is not logged as a large reply.
     expect(await logged(words[0], 'COMMANDLOG', 'GET', '-1', 'large-reply')).toEqual(
       ['EVAL', 'FCALL'].includes(words[0]) ? [] : [words],
     );

@@ -31,8 +31,8 @@ const names = (count: number, bytes: number): string[] =>
   Array.from({ length: count }, () => `${serial++}:`.padEnd(bytes, 'x'));
 
 /**
- * Repeats a command that takes about a megabyte, until it fails. Returns how often it has succeeded; 40 is more than
- * the whole budget.
+ * Repeats a command that retains about 1 MB until it fails with OOM, and returns the number of successful calls. Throws
+ * after 40 calls, which exceed the whole budget.
  */
 async function fill(client: RespClient, make: () => Command): Promise<number> {
   for (let round = 0; round < 40; round++) {

@@ -24,7 +24,7 @@ async function report(): Promise<Map<string, unknown>> {
   return found;
 }
 
-/** Keys and costs. */
+/** Returns one ranking from HOTKEYS GET as [key, cost] pairs. */
 async function hotKeys(list: string): Promise<[string, number][]> {
   const flat = (await report()).get(list) as (string | number)[];
   return Array.from({ length: flat.length / 2 }, (_, i) => [String(flat[i * 2]), Number(flat[i * 2 + 1])]);

@@ -28,7 +28,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
 
   function connect(options: RedisOptions = {}): Redis {
     const client = new Client({ port: server.port, host: '127.0.0.1', ...options });
-    client.on('error', () => {}); // the commands' own promises say what went wrong
+    client.on('error', () => {}); // Errors are reported through each command's promise.
     clients.push(client);
     return client;
   }
@@ -79,7 +79,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     expect(await redis.exec()).toEqual([[null, 'OK']]);
     expect(await other.get('m:1')).toBe('d');
 
-    // optimistic counters by several clients lose nothing
+    // Several clients increment a counter with optimistic locking (WATCH). No increment may be lost.
     const counters = [redis, other, connect()];
     await Promise.all(
       counters.map(async (client) => {

@@ -35,7 +35,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
       database,
       socket: { host: '127.0.0.1', port: server.port, reconnectStrategy: () => 10 },
     });
-    client.on('error', () => {}); // the commands' own promises say what went wrong
+    client.on('error', () => {}); // Errors are reported through each command's promise.
     await client.connect();
     clients.push(client);
     return client;

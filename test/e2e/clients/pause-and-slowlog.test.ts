@@ -25,7 +25,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
 
   function connect(): Redis {
     const client = new Redis({ port: server.port, host: '127.0.0.1', retryStrategy: null });
-    client.on('error', () => {}); // the commands' own promises say what went wrong
+    client.on('error', () => {}); // Errors are reported through each command's promise.
     clients.push(client);
     return client;
   }

@@ -110,7 +110,7 @@ describe('shutdown', () => {
 
   test.skipIf(stock)('under npm start, a signal that ends only the shell causes a clean shutdown', async () => {
     const env = { npm_lifecycle_event: 'start', npm_package_name: 'skein-server' };
-    // The last word keeps any shell from giving its place to the server.
+    // The trailing `true` prevents the shell from replacing itself with the server through exec.
     const args = ['-c', '"$0" "$@"; true', SKEIN_PROGRAM.program, ...SKEIN_PROGRAM.args];
     const shell = await servers.start({
       command: { kind: 'skein', program: 'sh', args },
@@ -119,7 +119,7 @@ describe('shutdown', () => {
     });
     await (await shell.connect()).must('SET', 'kept', 'yes');
     shell.signal('SIGTERM');
-    // The server has the same output, so this waits for it, too.
+    // The server inherits the shell's output pipes, so this also waits for the server to exit.
     await shell.exit();
     const again = servers.add(await shell.restart({ command }));
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');

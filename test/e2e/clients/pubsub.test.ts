@@ -21,7 +21,7 @@ function io(): Redis {
   // The ready check is an INFO, which is rejected if it arrives after SUBSCRIBE. ioredis would then reconnect
   // unsubscribed.
   const client = new Redis({ port: server.port, host: '127.0.0.1', enableReadyCheck: false });
-  client.on('error', () => {}); // the commands' own promises say what went wrong
+  client.on('error', () => {}); // Errors are reported through each command's promise.
   closers.push(() => client.disconnect());
   return client;
 }
@@ -80,7 +80,7 @@ describe('ioredis', () => {
     await redis.config('SET', 'notify-keyspace-events', 'KEA');
     const seen: string[] = [];
     subscriber.on('pmessage', (_pattern, channel, message) => seen.push(`${channel} ${message}`));
-    // ioredis must be ready: it would send SUBSCRIBE before the INFO of its handshake
+    // Waits until ioredis is ready. Otherwise it would send SUBSCRIBE before the INFO of its handshake.
     await subscriber.ping();
     await subscriber.psubscribe('__key*__:*');
     await redis.set('k', 'v', 'PX', 20);
@@ -113,7 +113,7 @@ describe('ioredis', () => {
     await redis.config('SET', 'notify-keyspace-events', 'EAn');
     const seen: string[] = [];
     subscriber.on('pmessage', (_pattern, channel, message) => seen.push(`${channel} ${message}`));
-    // ioredis must be ready: it would send SUBSCRIBE before the INFO of its handshake
+    // Waits until ioredis is ready. Otherwise it would send SUBSCRIBE before the INFO of its handshake.
     await subscriber.ping();
     await subscriber.psubscribe('__keyevent@*');
     await redis.call('MSETEX', 2, 'a', 1, 'b', 2, 'EX', 100);
@@ -160,7 +160,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
       RESP: resp as RespVersions,
       socket: { host: '127.0.0.1', port: server.port },
     });
-    client.on('error', () => {}); // the commands' own promises say what went wrong
+    client.on('error', () => {}); // Errors are reported through each command's promise.
     await client.connect();
     closers.push(() => client.destroy());
     return client;

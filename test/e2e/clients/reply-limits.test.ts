@@ -48,7 +48,7 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
   async function expectClosed(provoke: (client: RespClient) => Promise<unknown> | undefined): Promise<void> {
     const before = peakBytes(server);
     const closed = await infoNumber(admin, 'client_output_buffer_limit_disconnections');
-    // One of two connections is at the worker that does not own the key.
+    // Uses two connections, so that one of them is served by the worker that does not own the key's shard.
     for (const client of [await server.connect(), await server.connect()]) {
       await provoke(client);
       await client.closed;

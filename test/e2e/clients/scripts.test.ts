@@ -29,7 +29,7 @@ function start(options: Record<string, string> = {}): Promise<ServerProcess> {
 
 const ACCOUNTS = 16;
 const DEPOSIT = 100;
-/** Moves money between accounts that it does not declare; a third, undeclared account in between. */
+/** Transfers money between two accounts by way of a third. None of the accounts is declared in KEYS. */
 const TRANSFER = `
 local from, over, to, sum = 'acc' .. ARGV[1], 'acc' .. ARGV[2], 'acc' .. ARGV[3], tonumber(ARGV[4])
 redis.call('DECRBY', from, sum)

@@ -1,4 +1,4 @@
-/** CLUSTER SLOT-STATS, and HOTKEYS from the same samples. */
+/** Tests CLUSTER SLOT-STATS, and HOTKEYS, which uses the same samples. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';

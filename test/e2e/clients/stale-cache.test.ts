@@ -16,9 +16,9 @@ afterAll(() => servers.removeAll());
 const KEYS = Array.from({ length: 16 }, (_, i) => `k${i}`);
 const READERS = 24;
 const WRITERS = 4;
-/** Commands that a writer has under way. */
+/** Number of commands that each writer keeps in flight. */
 const WRITES_AT_ONCE = 16;
-/** The readers go on until this many of their copies were invalidated. */
+/** The readers continue until they have received this many invalidations in total. */
 const INVALIDATIONS = 5000;
 
 /** Reads only uncached keys, as an application would, so a stale entry stays forever. */

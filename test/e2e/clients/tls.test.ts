@@ -35,7 +35,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
       [null, 1],
       [null, 'v'],
     ]);
-    // ioredis must be ready: it would send SUBSCRIBE before the INFO of its handshake
+    // Waits until ioredis is ready. Otherwise it would send SUBSCRIBE before the INFO of its handshake.
     await subscriber.ping();
     await subscriber.subscribe('news');
     const message = new Promise((resolve) => subscriber.on('message', (_, text) => resolve(text)));
@@ -71,7 +71,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
     client.close();
   });
 
-  // Redis closes the connection at once
+  // Skipped for Redis, which closes a half-closed connection immediately.
   test.skipIf(serverUnderTest().kind === 'stock')('a half-closed client gets its replies', async () => {
     const socket = await connectTls(port);
     const received: Buffer[] = [];
@@ -112,7 +112,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
       const certificate = ['--cert', FILES.client.cert, '--key', FILES.client.key];
       const ping = (...args: string[]) => runToEnd(process.execPath, [...cli, ...args, 'ping']);
       expect(await ping(...certificate)).toMatchObject({ code: 0, stdout: 'PONG\n' });
-      // the server wants a certificate, and the client a known authority
+      // The server requires a client certificate, and the client requires a server certificate from a trusted CA.
       expect(await ping()).toMatchObject({ code: 1, stdout: '' });
       const stranger = await ping(...certificate, '--cacert', FILES.stranger.cert);
       expect(stranger).toMatchObject({ code: 1, stdout: '' });
@@ -132,7 +132,8 @@ test('a TLS client on the thread that runs a slow script can kill it', async () 
   const server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 1 } });
   const plain = await server.connect();
   const [slow, killer] = await Promise.all([1, 2].map(() => tlsClient(options['tls-port'])));
-  // the first reply of a thread goes through Node's streams, which need the event loop
+  // Sends a PING first, because a worker's first reply goes through Node.js streams, which need the event loop that the
+  // script will block.
   await plain.must('PING');
   // This makes sure that the server has finished the handshake too.
   await killer.must('PING');

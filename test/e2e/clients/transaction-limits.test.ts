@@ -38,7 +38,7 @@ test('OOM while commands are queued, and at EXEC', async () => {
   expect(await client.call('EXEC')).toMatchObject({
     message: expect.stringContaining('EXECABORT Transaction discarded because of previous errors.'),
   });
-  // A transaction that needs no memory runs, so a client can make room.
+  // A transaction that allocates no memory still runs, so a client can free memory.
   await client.must('MULTI');
   await client.must('GET', 'filler');
   await client.must('DEL', 'filler');

@@ -1,6 +1,7 @@
 /**
- * `skein tune --live` against a running server. These limits are planted so that they also show on an overloaded
- * machine. bench/server/planted-limits.ts plants them with ordinary loads, and has the limit `clients`.
+ * Tests `skein tune --live` against a running server. The bottlenecks are provoked in ways that remain detectable on an
+ * overloaded machine. bench/server/planted-limits.ts provokes them with ordinary loads, and also covers the `clients`
+ * bottleneck.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -86,7 +87,8 @@ test.each([
   expect(await untilLimit('memory', write)).toContain(reason);
 });
 
-// A call on 64 KB is not slow, but costs the server far more than the client. So the worker is saturated at any speed.
+// A command on a 64 KB value does not count as slow, but costs the server far more than the client. The worker is
+// therefore saturated on a machine of any speed.
 test.each([
   ['hot-key', () => 'BITOP NOT {tag}7 {tag}7', /^"\{tag\}7" had/],
   ['hot-shard', (n: number) => `BITOP NOT {tag}${n % 20} {tag}${n % 20}`, /^Shard \d had 100 %/],

@@ -82,7 +82,7 @@ function against(command: ServerCommand): void {
     expect((await generator.measure(target, workload, 0)).commands).toBe(10_000);
     const seen = await calls();
     expect(Object.keys(mix).filter((name) => !(name in seen))).toEqual([]);
-    // ten standard deviations
+    // The tolerance of 0.05 equals ten standard deviations.
     expect(seen['get'] / 10_000).toBeCloseTo(0.5, 1);
   });
 

@@ -23,7 +23,7 @@ afterEach(() => {
 async function tune(line: string): Promise<{ status: number; text: string }> {
   child = spawn(SKEIN.program, [...SKEIN.args, 'tune', '--dir', '.', ...line.split(' ')], {
     cwd: directory,
-    // `npm start -- tune` sets this variable, and the trial servers must not take it for theirs.
+    // `npm start -- tune` sets SKEIN_PARENT. The trial servers must not mistake that process for their own parent.
     env: { PATH: '', SKEIN_PARENT: String(process.pid) },
   });
   let text = '';

@@ -1,4 +1,4 @@
-/** Users over several threads, in files, and after a restart. */
+/** Tests ACL users across several workers, in config and ACL files, and after a restart. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
@@ -10,7 +10,7 @@ import { waitUntil, within } from '../../support/wait-until.ts';
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** Connections that are served by both workers. */
+/** Opens four connections authenticated as `user`, enough to reach both workers. */
 async function connections(server: ServerProcess, user: string) {
   const clients = await Promise.all(Array.from({ length: 4 }, () => server.connect(3)));
   for (const client of clients) await client.must('AUTH', user, 'x');
@@ -57,7 +57,7 @@ describe('with two workers', () => {
     expect(await admin.must('LLEN', 'list:1')).toBe(1);
     expect(String(await admin.must('INFO', 'stats'))).toContain('acl_access_denied_key:3');
 
-    // The same holds for its database, and for commands of a pipeline that run together.
+    // Access to the database is checked again in the same way, including for pipelined commands that run as one batch.
     const reader = clients[0].pipeline([
       ['SELECT', 1],
       ['BLPOP', 'list:0', 0],

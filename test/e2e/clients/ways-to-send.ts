@@ -20,7 +20,7 @@ export interface Sender {
 
 export interface Way {
   readonly name: string;
-  /** True if Redis has this way too, and must pass the same checks. */
+  /** True if Redis also supports this way of sending commands and must pass the same checks. */
   readonly isInRedis?: boolean;
   /** True if only writes can be sent this way. */
   readonly onlyWrites?: boolean;

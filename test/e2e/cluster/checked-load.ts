@@ -18,7 +18,10 @@ const WAIT_MS = 50;
 const SILENCE_MS = 1000;
 
 type Roll = (limit: number) => number;
-/** `unconfirmed` means that a master that may fail has acknowledged the write, but its replica has not. */
+/**
+ * Outcome of a push. `unconfirmed` means that a master declared by `endanger` acknowledged the write, but WAIT did not
+ * confirm that its replica received it.
+ */
 type Outcome = 'acknowledged' | 'unconfirmed' | 'unknown' | 'refused';
 
 function keysOf(slot: number) {

@@ -1,5 +1,6 @@
 /**
- * Kills and partitions of a cluster under load (cluster-faults.ts). They need root, iproute2 and nftables.
+ * Kills nodes and partitions the network of a cluster under load (cluster-faults.ts). Requires root, iproute2 and
+ * nftables.
  *
  *   npm run test:long -- cluster-faults        10 runs (CLUSTER_FAULT_RUNS) with all faults in random order; odd seeds mix Skein and Redis
  */

@@ -48,14 +48,17 @@ async function isolate({ cluster, network, master, slots }: Scene, ...nodes: Clu
   return () => Promise.all(repairs.map((repair) => repair()));
 }
 
-/** No replica takes over, so nothing may be lost. */
+/** Repairs the fault after a random delay. Failover stays disabled, so no acknowledged write may be lost. */
 async function withoutFailover({ choice }: Scene, damage: Promise<Repair>): Promise<void> {
   const repair = await damage;
   await pauseFor(choice.between(0, 2 * NODE_TIMEOUT_MS));
   await repair();
 }
 
-/** Only this replica may take over, so a busy machine cannot cause a failover that the check does not expect. */
+/**
+ * Injects a fault, waits for `scene.replica` to be promoted, and repairs the fault. Failover is enabled only on that
+ * replica, so a busy machine cannot cause a failover that the check does not expect.
+ */
 async function withFailover(scene: Scene, damage: () => Promise<Repair>): Promise<void> {
   const { cluster, load, master, replica, slots } = scene;
   await load.endanger(slots);
@@ -72,7 +75,7 @@ async function withFailover(scene: Scene, damage: () => Promise<Repair>): Promis
 }
 
 async function reshard({ cluster, choice, master, otherMaster, slots }: Scene): Promise<void> {
-  // A false failure detection would make MIGRATE fail.
+  // Raises the node timeout, because a false failure detection would make MIGRATE fail.
   await cluster.configure('cluster-node-timeout', 15_000);
   await cluster.settled();
   const slot = choice.one(slots);

@@ -44,7 +44,7 @@ export class ClusterNode {
   readonly kind: ServerCommand['kind'];
   id = '';
   server: ServerProcess;
-  /** The connection of `call` and `must`. */
+  /** The connection that `call` and `must` use. */
   client!: RespClient;
   private readonly servers: ServerGroup;
 

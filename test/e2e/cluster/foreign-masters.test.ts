@@ -80,7 +80,8 @@ test.runIf(VALKEY)('a replica stops when its Valkey master uses database 1, and 
   await replica.restart();
   await cluster.configure('cluster-node-timeout', 1000);
   await cluster.until('the master has failed', async () => (await replica.lineOf(master))!.flags.includes('fail'));
-  // The tick that sees the failure would have planned the election.
+  // Waits for a few more cluster bus ticks, because the tick that detected the failure would have scheduled any
+  // election.
   const sent = async () => Number((await replica.clusterInfo())['cluster_stats_messages_sent']);
   const before = await sent();
   await cluster.until('further ticks', async () => (await sent()) > before + 4);

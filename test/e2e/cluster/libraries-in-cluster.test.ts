@@ -54,7 +54,7 @@ function startBullMq(): void {
   const options = { connection: ioredis(), prefix: TAG };
   writers.endings.push(() => options.connection.disconnect());
   const queue = new Queue('jobs', options).on('error', ignore);
-  // A job that a killed master has handed out comes back as a stalled job.
+  // Short timeouts, because a job that a killed master handed out is only recovered as a stalled job.
   const limits = {
     lockDuration: 2000,
     stalledInterval: 500,
@@ -85,7 +85,8 @@ async function expectKept(acknowledged = structuredClone(writers.acknowledged)):
 beforeAll(async () => {
   const options = { 'cluster-replica-validity-factor': 0, 'cluster-allow-replica-migration': 'no' };
   cluster = await TestCluster.start(servers, { masters: [TESTED, TESTED, TESTED], replicas: [TESTED], options });
-  // The last master will fail. redis-py 4.3 cannot read the slots while the first one is dead, with Redis too.
+  // Attaches the replica to the last master, which a later test kills. redis-py 4.3 cannot load the slot map while the
+  // first node is down, even against Redis.
   await cluster.replicate(cluster.nodes[3], cluster.nodes[2]);
   await cluster.settled();
   writers.addIoredis(`${TAG}ioredis`, ioredis());
@@ -112,8 +113,8 @@ test('no acknowledged write is lost when the slot moves key by key', async () =>
     'KEYS',
     ...[...writers.acknowledged.keys()].filter((key) => key !== JOBS),
   );
-  // The writers follow ASK now. BullMQ's scripts name keys that do not exist, so they get TRYAGAIN until the slot is
-  // closed.
+  // The writers now follow ASK redirects. BullMQ is exempt: its scripts declare keys that do not exist, so they get
+  // TRYAGAIN until the migration completes.
   await writers.goOn(cluster, JOBS);
   await cluster.moveSlot(SLOT, source, target);
   await cluster.settled();

@@ -1,6 +1,6 @@
 /**
- * Commands that change the cluster pass through two other threads. This must be invisible to the clients of every
- * worker.
+ * Commands that change the cluster configuration pass from the worker through two other threads. Checks that they still
+ * appear synchronous to the clients of every worker.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';

@@ -1,4 +1,4 @@
-/** Active defragmentation on a master and on its replica, which both have an index by slot. */
+/** Tests active defragmentation on a cluster master and its replica, which both maintain an index of keys by slot. */
 import { afterAll, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -29,7 +29,7 @@ test('a replica and its master keep their data and their index by slot while blo
     expect(await node.must('DEBUG', 'DIGEST')).toBe(digest);
     await expectIndexed(node, keys);
   }
-  // New keys take the blocks that have become free, so a handle that was not updated now leads to another key.
+  // New keys reuse the freed blocks, so a stale handle would now point to a different key.
   keys.push(...(await writeSparseKeys(master.client, 'new')));
   for (const key of keys.splice(0, 40)) await master.must('DEL', key);
   await cluster.inSync(replica, master);

@@ -10,7 +10,7 @@ import { TestCluster } from './test-cluster.ts';
 
 const servers = new ServerGroup();
 const cluster = new TestCluster(servers);
-/** All its requests share one connection, as behind a proxy. */
+/** Sends all requests over one keep-alive connection, as a reverse proxy would. */
 const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
 /** This node owns the key b (slot 3300). */
 let node: ClusterNode;

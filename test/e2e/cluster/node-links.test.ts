@@ -149,7 +149,8 @@ test('with tls-cluster the bus requires a certificate, and only TLS clients are 
 
   await closed(tls.connect({ host: HOST, port: own['cluster-port'], rejectUnauthorized: false }));
 
-  // The bus follows renewed files. It may get the first new ones through CONFIG SET, so they are renewed twice.
+  // The cluster bus must reload renewed certificate files. They are renewed twice, because the CONFIG SET itself could
+  // load the first renewal.
   await replica.must('CONFIG', 'SET', 'tls-auto-reload-interval', 1);
   for (const name of ['second', 'third']) {
     writeCertificate(directory, { ...makeCertificate(name, AUTHORITY), name: 'node' });

@@ -11,7 +11,10 @@ import type { Options, ServerGroup, ServerProcess } from '../../support/server-p
 export const HOST = '127.0.0.1';
 export const KEYS = Array.from({ length: 300 }, (_, i) => `key:${i}`).sort();
 
-/** With `cross-shard ring`, INFO counts each command that arrives at another worker than the owner of its key. */
+/**
+ * Uses `cross-shard ring`, so that `forwarded_commands` in INFO counts every command that arrives at a worker that does
+ * not own its key.
+ */
 export const PORTED: Options = {
   'cluster-ports': 'yes',
   workers: 3,

@@ -1,6 +1,6 @@
 /**
- * `skein cli` makes, checks and uses a cluster, and prints what redis-cli prints. Each test continues from the previous
- * one.
+ * Checks that `skein cli` can create, check and use a cluster, with the same output as redis-cli. Each test continues
+ * from the previous one.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -18,7 +18,9 @@ const { nodes } = cluster;
 const cli = (line: string, input = '') => run(process.execPath, [...SKEIN.args, 'cli', ...line.split(' ')], input);
 const addresses = () => nodes.map(({ address }) => address).join(' ');
 
-/** Returns the result of `skein cli`, which must be that of redis-cli. */
+/**
+ * Runs both `skein cli` and redis-cli, asserts that exit code and stdout match, and returns the result of `skein cli`.
+ */
 async function likeRedisCli(line: string, input = ''): Promise<Finished> {
   const own = await cli(line, input);
   const { code, stdout } = await run('redis-cli', line.split(' '), input, { TERM: 'dumb' });

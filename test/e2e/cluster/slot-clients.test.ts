@@ -14,7 +14,7 @@ import { TestCluster } from './test-cluster.ts';
 
 const SEED = Number(process.env['SEED'] ?? 1);
 const STOCK_SLOT = 10_000;
-/** K and L are keys, mostly of one slot. */
+/** Request templates. K and L are replaced by keys, which are usually in the same slot. */
 const REQUESTS =
   `GET K; GET K; INCR K; INCR K; SET K 1; DEL K; MGET K L; MSET K 1 L 2; EXISTS K K; RENAME K L; ASKING; ASKING; ASKING; PING;
   GET; SPUBLISH K m; EVAL return(redis.pcall('incr',ARGV[1])) 1 K L; EVAL return(redis.pcall('get',ARGV[1])) 0 K`.split(
@@ -50,7 +50,8 @@ describeWith(['redis-server'], 'clients of slots', () => {
   let replica: ClusterNode;
 
   beforeAll(async () => {
-    // Without a journal no other thread takes a latch, so MULTI always sees the keys of an open slot.
+    // With the AOF off, no other thread takes a latch, so the redirect check in MULTI can always look up the keys of a
+    // migrating or importing slot.
     cluster = await TestCluster.start(servers, {
       masters: [SKEIN, STOCK],
       replicas: [SKEIN],

@@ -1,5 +1,6 @@
 /**
- * CLUSTERSCAN, CLUSTER FLUSHSLOT, HOTKEYS with SLOTS and the patterns of SORT, beside the servers that they come from.
+ * Tests CLUSTERSCAN, CLUSTER FLUSHSLOT, HOTKEYS with SLOTS, and SORT patterns in cluster mode against the Valkey or
+ * Redis version that each comes from.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -17,7 +18,7 @@ afterAll(() => servers.removeAll());
 
 type Call = (...command: Command) => Promise<Reply>;
 
-/** These keys are in slot 3300, and more than one call returns. */
+/** Keys in slot 3300. There are more of them than a single CLUSTERSCAN call returns. */
 const TAGGED = Array.from({ length: 100 }, (_, i) => `{b}${i}`).sort();
 
 async function checkScans(call: Call): Promise<void> {

@@ -31,7 +31,8 @@ describe('a link that drops all traffic', () => {
   });
 
   /**
-   * The source waits `seconds` for a reply. On a busy machine an earlier step may time out; the migration is then
+   * Starts migrating a new slot and holds the migration at `step`, once the source's state matches `state` if given.
+   * `seconds` becomes the source's repl-timeout. If an earlier step times out on a busy machine, the migration is
    * restarted.
    */
   async function moveUpTo(step: string, seconds: number, state?: RegExp) {

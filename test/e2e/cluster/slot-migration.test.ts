@@ -1,6 +1,6 @@
 /**
- * CLUSTER MIGRATESLOTS between two Skeins, with a fault at each step. The tests run in order on one cluster, each with
- * slots of its own.
+ * Tests CLUSTER MIGRATESLOTS between two Skein nodes, with a fault at each protocol step. The tests run in order on one
+ * cluster, each with its own slots.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -416,7 +416,7 @@ describe('with a replica of the target', () => {
 
   test('the target claims no slot during a failover to its replica', async () => {
     const { slot, keys, held } = await moveUpTo('TAKE');
-    // The replica stays behind, so the failover cannot complete.
+    // Pausing the replica makes it lag behind its master, so the failover cannot complete.
     await replica.must('CLIENT', 'PAUSE', LONG_TIMEOUT_MS, 'WRITE');
     await target.must('SET', TARGET_TAG, 'v');
     await replica.must('CLUSTER', 'FAILOVER');

@@ -56,7 +56,8 @@ export async function begin(cluster: TestCluster, node: ClusterNode, ...command:
 }
 
 /**
- * Announces another port, and returns when all Skein nodes know it. Redis would take seconds, and is never a source.
+ * Sets the node's cluster-announce-port and waits until all Skein nodes have learned it. Redis nodes are not awaited:
+ * they would take seconds, and are never a migration source.
  */
 export async function announce(cluster: TestCluster, node: ClusterNode, port: number): Promise<void> {
   await node.must('CONFIG', 'SET', 'cluster-announce-port', port);
@@ -87,7 +88,7 @@ export class StepProxy {
   private readonly sockets: net.Socket[] = [];
   private trap: { step: string; spring(held: HeldStep): void } | null = null;
 
-  /** Returns its port. */
+  /** Starts proxying to `targetPort`, and returns the proxy's own port. */
   async listen(targetPort: number): Promise<number> {
     this.server.on('connection', (source) => {
       if (!this.isPartitioned) return this.join(source, net.connect(targetPort, HOST));
@@ -104,8 +105,8 @@ export class StepProxy {
   }
 
   /**
-   * Blocks all traffic on open connections permanently, and on new ones until `heal`. No node learns that the other has
-   * closed its end.
+   * Drops all traffic on open connections permanently, and on new connections until `heal`. A close by one side is not
+   * propagated to the other.
    */
   partition(): void {
     this.isPartitioned = true;

@@ -10,7 +10,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { ClusterNode } from './cluster-node.ts';
 import { TestCluster } from './test-cluster.ts';
 
-/** Only the main thread gets signals. */
+/** Preload module that blocks the main thread forever on SIGUSR2. Only the main thread receives signals. */
 const STOP_AT_SIGNAL = `data:text/javascript,process.on('SIGUSR2', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0))`;
 
 const servers = new ServerGroup();

@@ -17,7 +17,7 @@ export interface NodeOptions {
 }
 
 export interface ClusterPlan extends NodeOptions {
-  /** They get equal ranges of slots, in this order. */
+  /** The masters get equal slot ranges, in this order. */
   readonly masters: readonly ServerCommand[];
   /** The first replica follows the first master, and so on, round-robin. */
   readonly replicas?: readonly ServerCommand[];
@@ -30,8 +30,8 @@ const OPTIONS: Options = { 'cluster-enabled': 'yes', 'enable-debug-command': 'ye
 const SKEIN_OPTIONS: Options = { workers: 1, shards: 2 };
 
 /**
- * Returns what all nodes must agree on. A replica shows the epoch that it last heard from its master, so only masters'
- * epochs count.
+ * Returns the part of a node's view on which all nodes must agree. Only the epochs of masters are included, because a
+ * replica reports the epoch that it last received from its master.
  */
 function signature(view: readonly NodeLine[]): string {
   const lines = view.map(({ id, master, epoch, slots }) => {
@@ -60,7 +60,9 @@ export class TestCluster {
     return cluster;
   }
 
-  /** Makes a cluster of the new nodes. The first ones become masters, the others replicas. */
+  /**
+   * Forms a cluster from the started nodes. The first `masterCount` nodes become masters, and the rest become replicas.
+   */
   async form(masterCount: number): Promise<void> {
     const { nodes } = this;
     const masters = nodes.slice(0, masterCount);
@@ -116,7 +118,10 @@ export class TestCluster {
     });
   }
 
-  /** Waits until these nodes serve, agree about roles and slots, and suspect none of each other. */
+  /**
+   * Waits until all `nodes` report `cluster_state:ok`, agree on roles and slots, and flag none of each other as PFAIL
+   * or FAIL.
+   */
   async settled(nodes = this.running): Promise<void> {
     const isSuspect = ({ id, flags }: NodeLine) =>
       nodes.some((node) => node.id === id) && flags.some((flag) => flag.startsWith('fail'));
@@ -159,7 +164,7 @@ export class TestCluster {
     for (const node of [target, source]) await node.must('CLUSTER', 'SETSLOT', slot, 'NODE', target.id);
   }
 
-  /** Moves a range of slots between Skeins with CLUSTER MIGRATESLOTS. */
+  /** Moves a range of slots between two Skein nodes with CLUSTER MIGRATESLOTS. */
   async moveAtomically(first: number, last: number, source: ClusterNode, target: ClusterNode): Promise<void> {
     await source.must('CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', first, last, 'NODE', target.id);
     await this.until(`slots ${first}-${last} have moved`, async () => (await this.ownerOf(first)) === target);

@@ -16,7 +16,10 @@ const SETTINGS = {
   skeinOptions: { workers: 1, shards: 2 },
 };
 
-/** On a busy machine, the worker's periodic tasks run before the acceptor has heard of the failure. */
+/**
+ * Delays the acceptor to simulate a busy machine, where the worker's periodic tasks run before the acceptor is notified
+ * of the failure.
+ */
 const SLOW_ACCEPTOR: Plant = {
   file: 'src/server/persistence/loading/load-requests.ts',
   text: 'let commands = 0;',
@@ -25,7 +28,10 @@ const SLOW_ACCEPTOR: Plant = {
     queueMicrotask(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000));`,
 };
 
-/** The error of that check may or may not overtake the worker's last message, so the plant prints it at once. */
+/**
+ * Prints a failure of the worker's `mustHoldNothing` check immediately, because the thrown error races with the
+ * worker's last message and might not reach the log.
+ */
 const LOUD_LATCH_CHECK: Plant = {
   file: 'src/server/worker/worker-thread.ts',
   text: 'this.access.mustHoldNothing();',

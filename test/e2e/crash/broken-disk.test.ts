@@ -193,7 +193,7 @@ describeSkein('a disk that', () => {
     expect(await client.call('SET', 'later', '2')).toEqual(refusal);
     expect(server.log()).toMatch(/i\/o error/i);
     await server.kill();
-    // the page cache survived: only what was never acknowledged may be missing
+    // The page cache survives the kill, so only unacknowledged writes may be missing.
     await expectAll(servers.add(await server.restart(planted([]))), acknowledged);
   });
 

@@ -1,6 +1,6 @@
 /**
- * The commit log in a real server: one sync per commit, what it brings back after a loss of power, and when its file
- * exists.
+ * Tests the commit log in a real server: one sync per commit, the writes that it restores after a power loss, and when
+ * its file is created and removed.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -35,7 +35,10 @@ function newDirectory(): string {
 const hasLog = (directory: string): boolean => existsSync(join(directory, 'appendonlydir', COMMIT_LOG));
 const setAll = (client: RespClient, value: number) => client.must('MSET', ...KEYS.flatMap((key) => [key, value]));
 
-/** Writes to all shards until such a commit takes one sync. Returns the last value. */
+/**
+ * Writes to all shards at once until such a write costs only one fsync, which shows that the commit log is in use.
+ * Returns the last value written.
+ */
 async function writeUntilLogged(client: RespClient): Promise<number> {
   let value = 0;
   await waitUntil('a commit with one sync', async () => {
@@ -49,7 +52,7 @@ async function writeUntilLogged(client: RespClient): Promise<number> {
 describeSkein('the commit log', () => {
   test.each(['a start', 'skein check --fix'])('%s restores the commits that only the log has', async (who) => {
     const directory = newDirectory();
-    // The files are never synced for their age, so the last commits are in the log only.
+    // Disables the periodic sync of the shards' AOF files, so the last commits are durable only in the commit log.
     const neverDue = {
       file: 'src/storage/journal/committer.ts',
       text: 'TICK_MS = 1000;',

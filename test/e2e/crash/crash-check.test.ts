@@ -55,7 +55,7 @@ describe('commands over both shards', () => {
     expect(check(run, {})).not.toThrow();
     expect(check(run, { a: '1', b: '1' })).not.toThrow();
     expect(check(run, { a: '1' })).toThrow(/in part/);
-    expect(check(run, { b: '1' })).not.toThrow(); // RENAME puts the same value there: both commands are there
+    expect(check(run, { b: '1' })).not.toThrow(); // Valid: this is the state after both MSET and RENAME.
     expect(check(run, { a: '3', b: '1' })).not.toThrow();
   });
   test('a later command implies the earlier ones of its shard, including their parts on other shards', () => {

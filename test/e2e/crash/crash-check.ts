@@ -9,11 +9,11 @@ import { recordChecked } from './fault-tally.ts';
 
 export interface Durability {
   readonly shards: number;
-  /** How many of the client's commands must be there, by shard. */
+  /** Returns the length of the prefix of the client's commands that must have survived on `shard`. */
   readonly durable: (history: ClientHistory, shard: number) => number;
 }
 
-/** A run of positions between which a shard's keys did not change: [first, next run's first). */
+/** A range of history positions over which a shard's keys did not change: [first, next run's first). */
 interface Run {
   readonly first: number;
   readonly state: KeyValues;
@@ -39,7 +39,10 @@ function runsOf({ states }: ClientHistory, keys: readonly string[]): Run[] {
   return runs;
 }
 
-/** Throws unless `found` can be explained. */
+/**
+ * Throws unless the recovered values `found` are consistent with the client's history and the durability guarantee
+ * `promise`.
+ */
 export function checkRecovered(history: ClientHistory, found: KeyValues, promise: Durability): void {
   const keysByShard = Map.groupBy(history.keys, (key) => shardOf(key, promise.shards));
   const shards = [...keysByShard.keys()];
@@ -52,13 +55,16 @@ export function checkRecovered(history: ClientHistory, found: KeyValues, promise
       return last >= min && areSame(run.state, found, keys) ? [i] : [];
     });
     if (fits.length === 0) throw lost(history, shard, min, runs[s], found, keys);
-    return fits.reverse(); // the latest first
+    return fits.reverse(); // Latest run first.
   });
   if (!choose(runs, fitting, [])) throw new Error(torn(history, shards, runs, fitting));
   recordChecked(Math.max(0, ...shards.map((shard) => promise.durable(history, shard))));
 }
 
-/** Tries to take one run of each shard so that no command is in one shard and not in another. */
+/**
+ * Searches by backtracking for one candidate run per shard such that no cross-shard command is applied on only some of
+ * its shards.
+ */
 function choose(runs: readonly Run[][], fitting: readonly number[][], taken: number[]): boolean {
   const s = taken.length;
   if (s === runs.length) return true;
@@ -67,7 +73,10 @@ function choose(runs: readonly Run[][], fitting: readonly number[][], taken: num
   );
 }
 
-/** A command that changed both shards began a run in both; both must have reached it, or neither. */
+/**
+ * Returns whether run `runA` of shard `a` is consistent with run `runB` of shard `b`. A command that changed both
+ * shards starts a run in both, so either both shards or neither must have reached it.
+ */
 function whole(a: readonly Run[], runA: number, b: readonly Run[], runB: number): boolean {
   const reachedA = a[runA].first;
   const reachedB = b[runB].first;
@@ -99,7 +108,7 @@ function torn(history: ClientHistory, shards: readonly number[], runs: readonly 
   return `client ${history.client}: a command over several shards came back in part: ${reached}`;
 }
 
-/** Everything that was acknowledged. */
+/** Requires every acknowledged command to be durable. */
 export const ACKNOWLEDGED = (history: ClientHistory): number => history.ackedAtMs.length;
 /** Requires nothing to be durable, so any prefix is allowed. */
 export const NOTHING = (): number => 0;

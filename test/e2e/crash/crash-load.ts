@@ -1,6 +1,6 @@
 /**
- * Clients that write until the server dies, each on keys of its own, and what they know afterwards: which commands they
- * sent, in which order, and which were acknowledged.
+ * Clients that write to disjoint keys until the server dies. Each client records the commands that it sent, in order,
+ * and which of them were acknowledged.
  */
 
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
@@ -25,7 +25,7 @@ export interface ClientHistory {
 export interface Load {
   readonly clients: number;
   readonly seed: number;
-  /** Pipelines of each client; it stops earlier when the server dies. */
+  /** Number of pipelines per client. A client stops early if the server dies. */
   readonly pipelines: number;
   readonly maxDepth: number;
   /** This is called after every reply with the number of replies so far. */
@@ -58,7 +58,10 @@ function nextCommand(roll: (limit: number) => number, keys: readonly string[], t
   return choices[roll(choices.length)];
 }
 
-/** Runs a load against a server whose contents are known; returns each client's history. Throws at a wrong reply. */
+/**
+ * Runs a load and returns each client's history. `before` gives the initial values of each client's keys. Throws if a
+ * reply differs from the model's.
+ */
 export async function runLoad(
   server: ServerProcess,
   load: Load,
@@ -109,7 +112,7 @@ async function sendPipeline(
     try {
       bytes = await replies[i];
     } catch {
-      return; // the connection is lost, and with it the rest of this pipeline
+      return; // The connection is lost, so the rest of this pipeline stays unacknowledged.
     }
     const reply = decodeReply(bytes);
     if (!STRING_MODEL.same(reply, expected[i])) {

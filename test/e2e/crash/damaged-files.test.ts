@@ -52,7 +52,8 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
       const server = await withDamage(`torn-${i}`, (directory) => {
         const path = lastIncrement(directory, i % SHARDS);
         cut = FIRST_LINE + 60 + roll(fileBytes(path) - FIRST_LINE - 61);
-        // A file that ends between two batches is whole: a crash leaves such files, and there is nothing to cut.
+        // Avoids cutting at a batch boundary. A file that ends there is valid, so recovery would have nothing to
+        // truncate.
         if (batchStarts(path).includes(cut)) cut--;
         cutFile(path, cut);
         recordFaults('torn tails');

@@ -9,12 +9,12 @@ import { serverUnderTest } from '../../support/server-command.ts';
 /** `describe` for tests that only make sense with Skein's files. */
 export const describeSkein = describe.skipIf(serverUnderTest().kind === 'stock');
 
-/** The last increment of a shard: the file that is appended to. */
+/** Returns the path of a shard's newest incremental AOF file, to which the server appends. */
 export function lastIncrement(directory: string, shard: number): string {
   return increments(directory, shard)[0];
 }
 
-/** The increments of a shard that are there, the last one first. */
+/** Returns the paths of a shard's incremental AOF files, newest first. */
 export function increments(directory: string, shard: number): string[] {
   const shardDirectory = join(directory, 'appendonlydir', `shard-${shard}`);
   const names = readdirSync(shardDirectory).filter((name) => name.endsWith('.incr.aof'));

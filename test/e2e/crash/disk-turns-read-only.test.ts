@@ -41,8 +41,9 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     const load = new WriteLoad(WRITERS, SEED);
     await load.begin(server);
     await waitUntil('writes', () => load.acknowledged >= ENOUGH_WRITES);
-    // No sync may be in flight at that moment, because ext4 (Linux 6.18) sometimes reports success for it and loses the
-    // bytes. A ten-line program that writes and syncs showed this: 1 of 75 files was shorter than what had been synced.
+    // Stops the load first, so that no sync is in flight when the disk turns read-only. ext4 (Linux 6.18) sometimes
+    // reports success for such a sync and loses the data. A ten-line program that writes and syncs reproduced this: 1
+    // of 75 files was shorter than its synced size.
     await load.end();
     disk.becomeReadOnly();
     await load.begin(server);
@@ -74,7 +75,7 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     await load.end();
     await disk.restore();
     const again = servers.add(await server.restart());
-    // what everysec had not yet synced is gone with the disk's cache
+    // Only checked under `always`, because with `everysec` the unsynced writes are lost with the page cache.
     if (appendfsync === 'always') await load.check(again);
     expect(await (await again.connect()).call('SET', 'other', '1')).toBe('OK');
   });

@@ -97,7 +97,10 @@ async function config(client: RespClient, rules: string): Promise<void> {
   expect(await client.call('CONFIG', 'SET', 'durability-rule', rules)).toBe('OK');
 }
 
-/** Loads, kills, starts again; keys with `none` must be gone, all others as they were. */
+/**
+ * Runs a random load, kills the server and restarts it. Keys with the durability rule `none` must be gone, and all
+ * other keys unchanged.
+ */
 async function killAndCompare(shards: number, command: Pick<StartOptions, 'command' | 'nodeOptions'>): Promise<void> {
   const roll = dice(SEED);
   const skeinOptions = { workers: 2, shards, 'durability-rule': ['db:3', 'none', 'n:*', 'none', 'a:*', 'always'] };

@@ -38,7 +38,7 @@ afterEach(async () => {
   disk = null;
 });
 
-/** Asks for rewrites of the journal until the server is gone. */
+/** Sends BGREWRITEAOF repeatedly until the connection is lost. */
 async function keepRewriting(server: ServerProcess): Promise<void> {
   const client = await server.connect();
   try {
@@ -48,7 +48,7 @@ async function keepRewriting(server: ServerProcess): Promise<void> {
   }
 }
 
-/** Returns when all threads have stopped, also those that were waiting for the disk. */
+/** Sends SIGSTOP and returns once all server threads have stopped, including threads that were waiting for disk I/O. */
 function freeze(server: ServerProcess): void {
   server.signal('SIGSTOP');
   const threads = `/proc/${server.pid}/task`;
@@ -78,7 +78,7 @@ async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants
     const cutAfter = 51 + roll(500);
     const onAnswer = (answers: number): void => {
       if (answers !== cutAfter) return;
-      // Otherwise the server could still report the disk failure to a client.
+      // Freezes the server first, so that it cannot report the disk failure to a client.
       freeze(victim);
       power.cutPower();
       recordFaults('losses of power on ext4');

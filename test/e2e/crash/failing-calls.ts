@@ -6,7 +6,10 @@ import { join } from 'node:path';
 import { ERRNO } from '../../../src/env/files.ts';
 import type { Plant } from '../../support/planted-server.ts';
 
-/** These calls modify the file system. Data syncs (SYNCS) are listed separately, because a failed sync is permanent. */
+/**
+ * Calls that modify the file system. Data syncs are listed separately in SYNCS, because a failed sync cannot be
+ * retried.
+ */
 export const CHANGING = [
   'open',
   'writeAt',

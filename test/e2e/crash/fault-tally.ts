@@ -4,9 +4,9 @@
  */
 import { appendFileSync } from 'node:fs';
 
-/** The list's path; set by tally-total.ts. */
+/** Name of the environment variable that contains the tally file's path. tally-total.ts sets it. */
 const TALLY_FILE = 'SKEIN_FAULT_TALLY';
-/** The kind under which checked writes stand in the list. */
+/** Label under which verified writes are recorded in the tally file. */
 const CHECKED = 'acknowledged writes checked';
 
 export function recordFaults(kind: string, count = 1): void {

@@ -186,7 +186,7 @@ async function pushForEver(client: RespClient, roll: Roll, producer: number, acc
   for (;;) {
     const [one, other] = [some(), some()];
     const burst: Command[] = [['RPUSH', list(), ...one]];
-    // two lists, mostly of two shards, in one transaction
+    // Pushes to two lists, usually in different shards, in one transaction.
     if (roll(3) === 0) {
       burst.push(['LPUSH', list(), ...other]);
       burst.unshift(['MULTI']);

@@ -1,6 +1,6 @@
 /**
- * While syncs are held back, a reply that shows an unsynced change stays in the server, and other replies leave
- * (rule "replies wait for their keys").
+ * Checks that while fsync is stalled, the server holds every reply that reveals an unsynced change, and sends all other
+ * replies (rule "replies wait for their keys").
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,10 @@ import { describeSkein } from './data-files.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-held-'));
 const HOLD = join(directory, 'hold');
-/** Each sync is slow, so no worker runs one. It completes when the file HOLD is removed. */
+/**
+ * Replaces fsync with a wait that lasts until the file HOLD is removed. Every sync takes at least 3 ms, so no worker
+ * syncs on its own thread.
+ */
 const HELD_SYNCS: Plant = {
   file: 'src/env/files.ts',
   text: 'fs.fdatasyncSync(fd);',
@@ -25,15 +28,18 @@ const HELD_SYNCS: Plant = {
 };
 
 /**
- * Lines of commands, separated by semicolons. Each line has its own client. The tags {a} and {b} are in different
- * shards.
+ * A test scenario. A line is a list of commands separated by semicolons, and each `held` line is sent by its own
+ * client. The hash tags {a} and {b} map to different shards.
  */
 interface Story {
   /** This line completes before syncs are held back. */
   readonly before?: string;
-  /** Sent in this order. A line with | stops there, and goes on after the other lines. */
+  /**
+   * Lines whose replies must be held until the sync, sent in this order. In a line with `|`, the first part runs before
+   * syncs are stalled and the second part after all other held lines.
+   */
   readonly held: readonly string[];
-  /** After each held line, INFO must come to have this text. */
+  /** After sending each held line, the test waits until INFO stats contains this string. */
   readonly info?: string;
   readonly free?: readonly string[];
 }
@@ -64,7 +70,10 @@ const STORIES = {
   reload: { before: 'DEBUG RELOAD', held: ['SET {a}k 2', 'GET {a}k'], free: OTHERS },
 } satisfies Record<string, Story>;
 
-/** For `appendfsync no`: DATA is neither synced nor in the change tables. */
+/**
+ * Scenario that switches from `appendfsync no` to `always`. The writes of DATA are then neither synced nor recorded in
+ * the change tables.
+ */
 const NEW_POLICY: Story = { held: ['CONFIG SET appendfsync always; GET {a}k', 'GET {b}k'] };
 
 const commandsOf = (line: string): string[][] => line.split('; ').map((command) => command.split(' '));
@@ -125,7 +134,10 @@ async function earlyReplies(server: ServerProcess, { before, held, info, free = 
   return early;
 }
 
-/** A worker sends its staged replies before those of later commands. */
+/**
+ * Makes round trips on several new connections to flush out replies that are not held. A worker sends its staged
+ * replies before the replies to later commands.
+ */
 async function passReplies(server: ServerProcess): Promise<void> {
   const clients = await Promise.all([1, 2, 3, 4].map(() => server.connect()));
   for (const client of clients) await client.must('PING');
@@ -181,8 +193,8 @@ describeSkein('while syncs are held back', () => {
   test('an evicted key is not shown as absent', async () => {
     const before = 'EXPIRE {a}k 1000; CONFIG SET maxmemory-policy volatile-ttl';
     const held = ['CONFIG SET maxmemory 1; SET {a}x 1; DBSIZE', 'GET {a}k'];
-    // SET evicts for half a millisecond, and leaves the rest to the background. Until then GET rightly shows the key at
-    // once.
+    // SET evicts for only half a millisecond and leaves the rest to background eviction. The scenario waits for the
+    // eviction, because until then GET correctly returns the key without waiting.
     const story = { before, held, info: 'evicted_keys:1\r', free: OTHERS };
     expect(await earlyReplies(await start({}), story)).toEqual([]);
   });

@@ -132,7 +132,7 @@ describeSkein('a disk that fails', () => {
       const other = await server.connect();
       await waitUntil('a refusal', async () => /^MISCONF /.test(await refusalOf(other)));
       await end();
-      // later syncs would succeed
+      // Writes stay rejected, although later syncs would succeed.
       expect(await refusalOf(other)).toMatch(/^MISCONF /);
       await server.kill();
       const again = servers.add(await server.restart());

@@ -169,7 +169,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     }
   }
 
-  /** Has the journal rewritten again and again until the server dies or `stop` says so. */
+  /** Sends BGREWRITEAOF repeatedly until the server dies or `stop` returns true. */
   async function keepRewriting(server: ServerProcess, stop: () => boolean): Promise<void> {
     const client = await server.connect();
     try {

@@ -33,7 +33,7 @@ test.each([
   for (let round = 0; round < ROUNDS; round++) {
     const churn = await WorkerChurn.begin(server, SEED + round);
     const load = { clients: CLIENTS, pipelines: 10, maxDepth: 40 };
-    // short loads, whose new connections reach the new workers
+    // Runs many short loads, so that their new connections reach the newly started workers.
     for (const moves = 40 + roll(40); churn.endedThreads === 0 || churn.moves < moves; ) {
       const histories = await runLoad(server, { ...load, seed: seed++ }, contents);
       contents = histories.map(({ states }) => states.at(-1)!);

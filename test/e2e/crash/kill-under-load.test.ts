@@ -42,7 +42,7 @@ describe(`seed ${SEED}`, () => {
       const histories = await runLoad(server, load, contents);
       expect(await server.exit()).toEqual({ code: null, signal: 'SIGKILL' });
       recordFaults('kills at a random moment');
-      // any number of workers opens the same files
+      // Restarts with a random number of workers, because the files must load with any number.
       server = servers.add(await server.restart({ skeinOptions: { ...skeinOptions, workers: 1 + roll(3) } }));
       contents = await readBack(server, CLIENTS);
       for (const history of histories) {

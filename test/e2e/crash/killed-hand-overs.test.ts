@@ -49,7 +49,10 @@ interface Run {
   readonly plants?: readonly Plant[];
 }
 
-/** Throws where an element is lost, doubled, or comes back. */
+/**
+ * Repeats load, crash, restart and check on the same data. Throws if an element is lost, is duplicated, or reappears
+ * after it was popped.
+ */
 async function crashAgainAndAgain(run: Run): Promise<HandOverAccount> {
   const roll = dice(SEED);
   const directory = mkdtempSync(join(tmpdir(), 'skein-hand-over-'));

@@ -15,7 +15,7 @@ const CUT_POWER = 'open(my $d, "<", $ARGV[0]) or die; my $flag = pack("L", 2); i
 const run = (program: string, ...args: string[]): void => void execFileSync(program, args, { stdio: 'pipe' });
 
 export class LoopDisk {
-  /** Where it is mounted. */
+  /** The mount point. */
   readonly directory: string;
   private readonly home: string;
   private readonly image: string;
@@ -53,8 +53,8 @@ export class LoopDisk {
 
   private async unmount(): Promise<void> {
     await waitUntil('the disk is free', () => spawnSync('umount', [this.directory]).status === 0);
-    // A mount namespace that another test has made meanwhile has a copy of the mount. That would keep the failed file
-    // system alive, and the next mount would get it again. Removing the directory unmounts all copies.
+    // A mount namespace that another test created in the meantime contains a copy of the mount. That copy would keep
+    // the failed file system alive, and the next mount would reuse it. Removing the mount point unmounts all copies.
     rmdirSync(this.directory);
     mkdirSync(this.directory);
     await waitUntil('the loop device is free', () => execFileSync('losetup', ['-j', this.image]).length === 0);
@@ -66,10 +66,10 @@ export class LoopDisk {
   }
 }
 
-/** Does the system let us make a disk that becomes read-only? Tries it. */
+/** Probes whether this machine allows creating a loop disk and making it read-only. */
 export const canMakeReadOnly = (): Promise<boolean> => canMake((disk) => disk.becomeReadOnly());
 
-/** Does the system let us make one whose power can be cut? Tries it. */
+/** Probes whether this machine allows creating a loop disk and cutting its power. */
 export const canMakeDisks = (): Promise<boolean> => canMake((disk) => disk.cutPower());
 
 async function canMake(use: (disk: LoopDisk) => void): Promise<boolean> {

@@ -37,7 +37,7 @@ interface Run {
   /** The kill comes after at most `maxAnswers` replies, but not before `minMs`. */
   readonly maxAnswers: number;
   readonly minMs?: number;
-  /** Have the journal rewritten again and again meanwhile. */
+  /** If true, BGREWRITEAOF is sent repeatedly during the load. */
   readonly rewrites?: boolean;
   readonly durable: (killedAtMs: number) => Durability['durable'];
 }
@@ -49,7 +49,10 @@ afterEach(async () => {
   for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
-/** Load, kill, drop unsynced bytes, start again, check; repeated on the same data. Throws where something was lost. */
+/**
+ * Repeats these steps on the same data: run a load, kill the server, drop unsynced bytes, restart and check. Throws if
+ * the durability guarantee is violated. Returns the total number of bytes dropped.
+ */
 async function crashAgainAndAgain(run: Run): Promise<number> {
   const roll = dice(SEED);
   const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));

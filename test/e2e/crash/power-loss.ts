@@ -31,7 +31,10 @@ const NOTE_SYNCS: Plant = {
     fs.appendFileSync(process.env.SKEIN_SYNC_LOG, before + ' ' + path + '\\n');`,
 };
 
-/** A line of the log: a word, tab, paths with tabs between them. */
+/**
+ * Returns source code that appends a line to the sync log: the event name `word` and the values of the `paths`
+ * expressions, separated by tabs.
+ */
 const note = (word: string, ...paths: string[]): string =>
   `fs.appendFileSync(process.env.SKEIN_SYNC_LOG, ['${word}', ${paths.join(', ')}].join('\\t') + '\\n');`;
 
@@ -56,7 +59,10 @@ const NOTE_NAMES: readonly Plant[] = [
   },
 ];
 
-/** Start options of a server whose syncs, new names and renames are noted in its directory. */
+/**
+ * Returns start options for a server that logs its syncs, file creations and renames in `directory`, for use by
+ * `losePower`.
+ */
 export function withNotedSyncs(directory: string, plants: readonly Plant[] = []) {
   const replaced = join(directory, REPLACED);
   mkdirSync(replaced, { recursive: true });
@@ -87,7 +93,7 @@ function syncedBytes(directory: string, path: string): number {
   const log = join(directory, SYNC_LOG);
   const lines = existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
   const last = lines.findLast((line) => line.endsWith(` ${path}`));
-  // A rewrite has only just created the file.
+  // The file was never synced, because a rewrite has only just created it.
   if (last === undefined) return 0;
   return Math.min(Number(last.split(' ')[0]), fileBytes(path));
 }

@@ -1,4 +1,7 @@
-/** Commands whose records once failed in a replay, or gave other data. The fuzzer (test/e2e/fuzz) looks for more. */
+/**
+ * Regression tests for commands whose journal records failed on replay or produced different data. The fuzzer
+ * (test/e2e/fuzz) searches for more such cases.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -25,7 +28,7 @@ beforeEach(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** Runs commands that must succeed, and returns the last reply. A string is split at its blanks. */
+/** Runs commands that must succeed, and returns the last reply. A command given as a string is split on spaces. */
 async function run(...commands: (string | Command)[]): Promise<Reply> {
   let reply: Reply = null;
   for (const command of commands)

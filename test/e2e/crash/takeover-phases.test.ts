@@ -1,6 +1,6 @@
 /**
- * Runs kill -9 at each phase of taking over the files of a Redis server. The next start must have all the data, Redis's
- * files must be unchanged but for the fence, and no partial files may remain.
+ * Runs kill -9 at each phase of the takeover of a Redis server's files. The next start must load all the data, Redis's
+ * files must be unchanged except for the guard line in their manifest, and no partial files may remain.
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,13 +14,13 @@ import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { recordFaults } from './fault-tally.ts';
 
-/** CRASH_PASSAGES=1: all phases, not one in three. */
+/** Setting CRASH_PASSAGES runs all phases. By default only every third phase runs. */
 const EVERY_PHASE = process.env['CRASH_PASSAGES'] !== undefined;
 const SHARDS = 3;
 const DATA_SET = 'src/storage/files/data-set.ts';
 const TAKEOVER = 'src/server/persistence/data-set-writer.ts';
 
-/** Ends the process at the n-th passage. */
+/** Returns source code that kills the process when it is executed for the `passage`-th time. */
 const kill = (passage: number): string =>
   `{ if ((globalThis.passages = (globalThis.passages ?? 0) + 1) === ${passage}) process.kill(process.pid, "SIGKILL"); }`;
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export function setup(): () => void {
-  // one list for all projects
+  // All Vitest projects share one tally file, which the first `setup` call creates.
   if (process.env['SKEIN_FAULT_TALLY'] !== undefined) return () => {};
   const directory = mkdtempSync(join(tmpdir(), 'skein-tally-'));
   const path = join(directory, 'tally');

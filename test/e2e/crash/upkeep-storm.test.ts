@@ -66,7 +66,7 @@ const SWITCHING: Commands = [
 const EVERYTHING: Commands = [...UPKEEP, ...SWITCHING];
 const REWRITES: Commands = [['BGREWRITEAOF']];
 const RELOADS: Commands = [['DEBUG', 'RELOAD'], ['BGREWRITEAOF'], ...SWITCHING];
-/** A hunt for a planted fault ends with the first sign of it. */
+/** Maximum number of rounds for detecting an injected fault. The run stops at the first failure. */
 const HUNT_ROUNDS = 30;
 const SIGNS =
   /every operator has its answers|the server is well|waited \d+ ms for|acknowledged|expected|ECONNREFUSED|connection closed/;
@@ -92,7 +92,7 @@ async function operate(client: RespClient, roll: (limit: number) => number, comm
   }
 }
 
-/** Several operators at once. */
+/** Runs OPERATORS admin clients concurrently, each sending random commands from `commands`. */
 async function storm(server: ServerProcess, roll: (limit: number) => number, commands: Commands): Promise<void> {
   const clients = await Promise.all(Array.from({ length: OPERATORS }, () => server.connect()));
   const done = Promise.all(clients.map((client) => operate(client, dice(1 + roll(1 << 30)), commands)));
@@ -140,7 +140,7 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
   const isLock = (name: string): boolean => name.endsWith('.claim');
   const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name) && !isLock(name));
-  // a snapshot that was scheduled may be under way
+  // Waits, because a scheduled snapshot may still be in progress.
   await waitUntil('nothing else is left', () => names().length === 1, settleMs).catch(() => {});
   expect(names()).toEqual(['appendonlydir']);
   expect(readdirSync(server.directory).filter(isLock)).toHaveLength(2);
@@ -150,7 +150,7 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   const open = readdirSync(`/proc/${server.pid}/fd`).map((fd) => targetOf(`/proc/${server.pid}/fd/${fd}`));
   const files = open.filter((path) => path.startsWith(`${server.directory}/`));
   expect(files.filter((path) => !path.includes(COMMIT_LOG))).toHaveLength(SHARDS);
-  // The log of the last data set is closed within a tick, and before the next one is opened.
+  // The commit log of the previous data set is closed within a tick, and always before the next commit log is opened.
   expect(open.filter((path) => path.includes(COMMIT_LOG)).length).toBeLessThanOrEqual(1);
 }
 
@@ -158,7 +158,7 @@ function targetOf(link: string): string {
   try {
     return readlinkSync(link);
   } catch {
-    return ''; // closed meanwhile
+    return ''; // The descriptor was closed in the meantime.
   }
 }
 

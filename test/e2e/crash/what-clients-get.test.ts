@@ -1,7 +1,6 @@
 /**
- * Tests what clients get while the disk fails, under every policy. Every read gets a reply, the write that hits the
- * failure gets a prompt and truthful one, and later writes get MISCONF. No client hangs. ARCHITECTURE.md has the same
- * table.
+ * Tests the replies that clients get while the disk fails, under every fsync policy. Every read gets a reply, the write
+ * that hits the failure gets a prompt and accurate reply, and later writes get MISCONF. No client hangs.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,7 +32,10 @@ const FULL: Row[] = [
     RULES.map((rule): Row => ['ENOSPC', appendfsync, rule, 'UNSAVED', 'goes on']),
   ),
 ];
-/** With a rule or a policy that promises more than a second, the files cannot be written anew. */
+/**
+ * Outcomes of a failed fsync. If a durability rule or the policy is `always`, the server cannot recover by rewriting
+ * the AOF files, so writes stay rejected until a restart.
+ */
 const FAILED_SYNC: Row[] = [
   ['sync', 'everysec', RULES[0], 'OK', 'goes on'],
   ['sync', 'no', RULES[0], 'OK', 'goes on'],
@@ -52,7 +54,10 @@ async function answer(client: RespClient, ...command: string[]): Promise<unknown
   return within(command.join(' '), reply, PROMPT_MS);
 }
 
-/** Keys of both shards, those of the rule among them. */
+/**
+ * Checks that reads get prompt, correct replies. The keys cover both shards and include keys that match the durability
+ * rule.
+ */
 async function expectReads(server: ServerProcess): Promise<void> {
   const client = await server.connect();
   const absent = ['lock:1', 'lock:2', 'lock:3', 'x', 'y'];
@@ -143,8 +148,8 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
 }
 
 /**
- * On a busy machine a pipeline may take several turns, and from the second one the server knows that the disk has
- * failed.
+ * Makes a whole pipeline run in one event loop turn. On a busy machine it could otherwise take several turns, and from
+ * the second turn on the server would already have detected the disk failure.
  */
 const ONE_TURN: Plant = {
   file: 'src/server/net/batch-timer.ts',
@@ -153,8 +158,8 @@ const ONE_TURN: Plant = {
 };
 
 /**
- * While this file exists, the journal thread starts no group commit: it would meet the disk in the middle of the
- * pipeline.
+ * While this file exists, the journal thread starts no group commit. A group commit would detect the disk failure in
+ * the middle of the pipeline.
  */
 const NO_COMMITS = 'no-commits';
 const PAUSED_COMMITS: Plant = {

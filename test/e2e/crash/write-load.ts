@@ -11,7 +11,7 @@ import { recordChecked } from './fault-tally.ts';
 
 const KEYS = 12;
 const MAX_BYTES = 3000;
-/** Refusals that prove that the command did nothing. */
+/** Error replies that guarantee that the command had no effect. */
 const REFUSED = /^(MISCONF|LOADING|OOM) /;
 
 /** The command took effect in memory, but it is not on disk yet. */
@@ -21,7 +21,7 @@ const UNSAVED = /^UNSAVED /;
 type Known = (string | null)[];
 
 class Writer {
-  /** Two keys, mostly of different shards, that one command writes. */
+  /** Two keys, usually in different shards, that are always written together by one MSET. */
   private readonly pair: readonly string[];
   private readonly keys: readonly string[];
   private readonly known = new Map<string, Known>();

@@ -47,7 +47,7 @@ describeWith([CHROMIUM], 'the dashboard is accessible', () => {
     ['dark', 1280],
     ['light', 390],
   ] as const)('%s, %i pixels wide', async (colorScheme, width) => {
-    // the security policy of the page would refuse the checker
+    // Bypasses the page's Content Security Policy, which would block the injected axe-core script.
     const options = { colorScheme, viewport: { width, height: 800 }, bypassCSP: true };
     const page = await tests.open(address, options);
     await page.addScriptTag({ path: createRequire(import.meta.url).resolve('axe-core/axe.min.js') });

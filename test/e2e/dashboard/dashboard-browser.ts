@@ -32,7 +32,8 @@ export class DashboardTests {
     const foreign: string[] = [];
     page.on('pageerror', (error) => errors.push(error.message));
     page.on('console', (message) => {
-      // refused logins and lost connections are shown by the page
+      // Ignores failed requests, because rejected logins and lost connections are expected and the page displays them
+      // itself.
       if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
         errors.push(message.text());
     });

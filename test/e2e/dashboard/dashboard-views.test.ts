@@ -58,7 +58,8 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     const card = page.getByRole('region', { name: 'Memory of the process' });
     await card.getByText('Blocks moved').waitFor();
     expect(await card.textContent()).toMatch(/Resident [\d.]+ [MG]B.*Runtime[\d.]+ [MG]B/);
-    // The page gets the INFO of a server in a container. Of two fields with one name it takes the last.
+    // Fakes the INFO of a server in a container by appending fields. If a field name occurs twice, the page uses the
+    // last value.
     const fields = ['container_memory_limit:1048576', 'container_memory_used:1000000', 'container_max_data:0'];
     const figures = (await (await fetch(new URL('/figures', address))).json()) as { info: string };
     const json = { ...figures, info: figures.info + fields.join('\r\n') };
@@ -79,7 +80,8 @@ describeWith([CHROMIUM], 'the dashboard', () => {
       });
     await shows('The limit is memory.');
     await writer.must('CONFIG', 'SET', 'maxmemory', 0);
-    // A busy machine cannot saturate a shard, so the page is told that shard 0 was busy all the time.
+    // On a busy machine the test cannot saturate a shard, so it rewrites the response to report that shard 0 was busy
+    // all the time.
     await page.route('**/figures', async (route) => {
       const json = (await (await fetch(new URL('/figures', own.address))).json()) as { info: string };
       const uptime = /process_uptime_usec:(\d+)/.exec(json.info)![1];
@@ -146,7 +148,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     await waitUntil('the big key', async () => (await largest.textContent())?.startsWith('enormousstring') === true);
     const slow = page.getByRole('region', { name: 'Slow commands' });
     await waitUntil('a command with its client', async () => {
-      // The page's own commands push this one out of the newest entries.
+      // Repeats the command on each poll, because the page's own commands push it out of the newest SLOWLOG entries.
       await client.must('INCR', 'counter');
       return (await slow.getByRole('row', { name: 'INCR counter the-slow-one' }).count()) > 0;
     });

@@ -169,7 +169,10 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await details(page).getByText('"ada" was probably added.').waitFor();
   });
 
-  /** Runs `command` just before the page's request that has `word` reaches the server. */
+  /**
+   * Simulates a concurrent change: runs `command` just before any request of the page whose body contains `word`
+   * reaches the server.
+   */
   const interfere = (page: Page, word: string, command: Argument[]) =>
     page.route('**/pipeline', async (route) => {
       if (route.request().postData()?.includes(word)) await client.must(...command);

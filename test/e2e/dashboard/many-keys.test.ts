@@ -1,4 +1,4 @@
-/** A million keys: the browser stays usable, and the server goes on serving others. */
+/** Checks that with a million keys the dashboard stays usable and the server keeps serving other clients. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -36,7 +36,7 @@ describeWith([CHROMIUM], 'a million keys in the dashboard', () => {
 
     await page.getByRole('searchbox').fill('*needle');
     await waitUntil('the only one', async () => (await rows.count()) === 1, 30_000);
-    // the whole keyspace has to be searched to know that there is no other
+    // Waits for the scan to finish. The page must scan the whole keyspace to establish that there is no other match.
     await page.getByText('Page 1').waitFor();
     expect(await callsOf('scan')).toBeGreaterThan(KEYS / 10_000);
     expect(await callsOf('keys')).toBe(0);

@@ -1,4 +1,4 @@
-/** The view of search: indexes, their schemas, and queries. */
+/** Tests the dashboard's Search view: indexes, their schemas, and queries. */
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -33,7 +33,7 @@ describeWith([CHROMIUM], 'the view of search', () => {
     return rows.map((row) => row.trim().replace(/\s+/g, ' '));
   }
 
-  /** Runs a query, and waits for a text of its outcome. */
+  /** Runs a query, and waits until the page shows the text `outcome`. */
   async function ask(page: Page, query: string, steps: string, outcome: string): Promise<void> {
     await page.getByRole('textbox', { name: 'Query' }).fill(query);
     await page.getByRole('textbox', { name: 'Steps' }).fill(steps);

@@ -18,7 +18,10 @@ const COMMANDS = 50;
 
 const redis = referenceServer('redis-7.2');
 
-/** Redis shows the pattern `%RW~*` as `~*`, which means allkeys and cannot be read again if other patterns follow. */
+/**
+ * Normalizes a reply for comparison, replacing `%RW~*` with `~*`. Redis prints that pattern as `~*`, which means
+ * allkeys and cannot be parsed again if other patterns follow.
+ */
 function plain(reply: Reply): unknown {
   if (reply instanceof ReplyError) return `error: ${reply.message}`;
   if (Array.isArray(reply)) return reply.map(plain);
@@ -64,8 +67,8 @@ function ruleSets(names: readonly string[], categories: readonly string[]): fc.A
 }
 
 /**
- * Where an optional list of keys is empty, Redis does not check the other key: so PFMERGE without sources creates any
- * key.
+ * Returns true for commands with an empty list of source keys, for which Redis skips the ACL check of the destination
+ * key. For example, PFMERGE without sources can create any key in Redis.
  */
 function isUncheckedByRedis([name, , second]: Words): boolean {
   return /^pfmerge$/i.test(name) ? second === undefined : /^z(union|inter|diff)store$/i.test(name) && second === '0';

@@ -1,6 +1,6 @@
 /**
- * Random commands over a few keys: the commands of strings, bitmaps, keys and expiry, with sensible, odd and wrong
- * arguments. Texts are latin1: every byte may occur.
+ * Generates random string, bitmap, keyspace and expiry commands over a few keys, with valid, unusual and invalid
+ * arguments. Strings are latin1, so any byte may occur.
  */
 import fc from 'fast-check';
 import {

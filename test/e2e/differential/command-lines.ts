@@ -79,7 +79,10 @@ function keyOf(command: Command): string {
   return group;
 }
 
-/** Returns the words of an argument. `path` leads to the nested argument that gets `value`. */
+/**
+ * Returns the command-line arguments for one argument specification. `path` leads to the nested argument that gets
+ * `value`.
+ */
 function wordsOf(
   command: Command,
   argument: CommandDocArgument,

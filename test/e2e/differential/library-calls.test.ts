@@ -1,6 +1,7 @@
 /**
- * Random commands give the same results through `server.db` and through a socket, and the results have the declared
- * types. Each run is made twice on one server whose clock stands still, so that even orders and times must be equal.
+ * Checks that random commands give the same results through `server.db` and through a socket, and that the results
+ * match the declared types. Each sequence runs once per path on one server with a frozen clock, so even element order
+ * and timestamps must be equal.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,17 +32,20 @@ import { SeededChoice } from './seeded-choice.ts';
 
 const SEED = seedOf('LIBRARY_SEED');
 const CALLS_PER_METHOD = Number(process.env['LIBRARY_CALLS'] ?? 24);
-/** The results of these depend on chance, or on what the server has done before. Only their types are checked. */
+/** Commands whose results are random or depend on the server's history. Only their result types are checked. */
 const UNREPEATABLE =
   /^(spop|[svz]randmember|hrandfield|randomkey|object (version|idletime|freq)|memory|script exists)/i;
-/** Commands that `call` refuses, that wait, or that would spoil the second run. */
+/** Commands that `call` rejects, that block, or that would alter the second run. */
 const NOT_GENERATED = /^(b[lrz]|xread|select|multi|exec|discard|(un)?watch|client|hello|reset|debug|config|wait|spop)/i;
 
 type Methods = Record<string, (...given: unknown[]) => unknown>;
 
 let server: SkeinServer;
 let client: RespClient;
-/** It gives the replies of a socket in the form that shapes take. */
+/**
+ * A `db` that sends its commands over a socket. It returns replies in the form that the result conversion functions
+ * (`shape`) expect.
+ */
 let socketDb: AsyncDb;
 let payloads: Payloads;
 
@@ -90,8 +94,8 @@ async function throughSocket(words: Words, { inTransaction }: Form): Promise<Rep
 }
 
 /**
- * Returns what a call must give, in the form of `comparable`. A result that is not the reply itself gets its shape
- * here, too. test/unit/embedded/db/values.test.ts checks the shapes themselves.
+ * Returns the expected result of a call, normalized as by `comparable`. If the method converts its reply (its `shape`),
+ * the same conversion is applied here. test/unit/embedded/db/values.test.ts tests the conversions themselves.
  */
 async function expectedOf({ method, given, words }: MethodCall, form: Form): Promise<unknown> {
   const signature = allSignatures().find(({ name }) => name === method);
@@ -133,7 +137,10 @@ function allData(): unknown[] {
   });
 }
 
-/** Runs the calls in both ways and compares. Returns the results of those that gave strings. */
+/**
+ * Runs the calls through `server.db` and through a socket, and compares the results and the final data. Returns the
+ * calls that did not ask for Buffers, each with its result.
+ */
 async function compare(setUp: Words[], calls: MethodCall[], choice: SeededChoice): Promise<[MethodCall, unknown][]> {
   const forms = calls.map(({ words }) => ({
     asBuffers: choice.chance(0.3),
@@ -170,7 +177,7 @@ function literal(value: unknown, isResult: boolean): string {
   return `{${entries.map(([name, one]) => `${JSON.stringify(name)}:${literal(one, isResult)}`)}}`;
 }
 
-/** Returns the lines that the compiler refuses, each with its complaint. */
+/** Type-checks the lines with tsc. Returns the lines that fail, each with its error message. */
 function typeErrors(lines: readonly string[]): string[] {
   const directory = mkdtempSync(join(tmpdir(), 'skein-results-'));
   const head = `import type { AsyncDb } from '${PROJECT_DIRECTORY}/src/embedded/db/db-api.ts'; declare const db: AsyncDb; declare function check<T>(call: Promise<T>, result: NoInfer<T>): void;`;

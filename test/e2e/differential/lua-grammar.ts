@@ -131,7 +131,7 @@ export const QUOTED: Readonly<Record<string, readonly string[]>> = {
     [ | % | ( | ) | %1 | %b | %f | [a | (() | [% | (. | %g | ^^ | a-$ | [a-] | [^] | (a)%2 | %`,
 };
 
-/** Patterns are put together from these. */
+/** Single-character items and classes from which random Lua patterns are built. */
 export const PATTERN_SETS = alternatives`
   %a | %d | %s | %w | %p | %x | %l | %u | %A | %S | . | l | o | [a-f] | [^a-f ] | [%w_] | []x] | %% | %z`;
 
@@ -139,7 +139,10 @@ export const METAMETHODS = alternatives`
   __add | __sub | __mul | __div | __mod | __pow | __concat | __unm | __eq | __lt | __le | __len | __index | __newindex
   __call | __tostring | __metatable`;
 
-/** The arguments of redis.call. KEYS[1] is the log. Numbers are such that Redis 7.0 and 7.2 write in the same way. */
+/**
+ * Argument lists for redis.call. KEYS[1] is reserved for the log. Only numbers that Redis 7.0 and 7.2 format
+ * identically are used.
+ */
 export const COMMANDS = alternatives`
   'GET', KEYS[2] | 'SET', KEYS[2], $string | 'SET', KEYS[2], $small | 'INCR', KEYS[2] | 'INCRBY', KEYS[2], $small
   'HSET', KEYS[3], 'a', $string | 'HSET', KEYS[3], $string, $small | 'HGETALL', KEYS[3] | 'HGET', KEYS[3], 'a'

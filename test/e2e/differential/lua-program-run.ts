@@ -40,8 +40,9 @@ async function outcome(client: RespClient, source: string): Promise<Outcome> {
 }
 
 /**
- * The comparison stops at a line that matches. The sign of NaN depends on the CPU, the sign of 0 depends on nearby
- * constants, addresses differ between processes, and the stack may overflow a little earlier.
+ * Matches output that may legitimately differ. Differences at or after a matching line are ignored. The sign of NaN
+ * depends on the CPU, the sign of 0 depends on nearby constants, addresses differ between processes, and the stack may
+ * overflow a little earlier.
  */
 const UNSETTLED = /\bnan\b|(table|function|thread|userdata): |stack overflow|(^|[ =:])-0(?![.\d])/;
 

@@ -336,7 +336,7 @@ export function scriptOf(calls: readonly Call[]): string {
   return `${PREAMBLE}local r = {}\n${lines.join('\n')}\nreturn r`;
 }
 
-// ---- ours
+// ---- on Skein
 
 const OWN: Readonly<Record<string, LuaFunction>> = {
   gmatch(...args) {

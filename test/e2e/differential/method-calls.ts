@@ -1,6 +1,6 @@
 /**
- * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words
- * come straight from the description of the arguments, so they do not depend on the code that encodes the call.
+ * Generates random calls of the typed methods of `server.db`, each paired with the command that it must encode to. The
+ * expected command is built directly from the argument specification, so it is independent of the encoder under test.
  */
 import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from '../../../src/embedded/db/signature.ts';
 import type { MethodArgument } from '../../../src/embedded/db/values/method-arguments.ts';
@@ -8,18 +8,20 @@ import { poolOf, valueFrom } from '../fuzz/argument-values.ts';
 import type { Payloads, Words } from '../fuzz/sample-keys.ts';
 import type { SeededChoice } from './seeded-choice.ts';
 
-/** It shows which words have become keys, and which arguments. */
+/** A script whose reply shows which values were passed as KEYS and which as ARGV. */
 export const SCRIPT = "return {KEYS, ARGV, KEYS[1] and redis.call('APPEND', KEYS[1], 'x')}";
 
 export interface MethodCall {
   /** The name of the method, or `call`. */
   readonly method: string;
   readonly given: unknown[];
-  /** Strings are latin1. */
+  /** The expected command name and arguments, as latin1 strings. */
   readonly words: Words;
 }
 
-/** Returns a word as a program would pass it: ASCII as a string, other bytes as a Buffer. */
+/**
+ * Converts a command argument to the value that a program would pass: a string if it is ASCII, and a Buffer otherwise.
+ */
 export function asValue(word: string): string | Buffer {
   return /[\x80-\xff]/.test(word) ? Buffer.from(word, 'latin1') : word;
 }
@@ -31,7 +33,7 @@ export class CallMaker {
   private readonly keys: readonly string[];
   private readonly repeats: number;
   private readonly words: Words;
-  /** What was chosen for each argument that occurs. */
+  /** The generated value of each argument that occurs in the call. */
   private readonly values = new Map<MethodArgument, unknown>();
 
   constructor(choice: SeededChoice, payloads: Payloads, signature: Signature, keys: readonly string[]) {
@@ -48,7 +50,8 @@ export class CallMaker {
     this.addAll(signature.arguments);
     const given = signature.parameters.flatMap(({ argument }) => this.spelled(argument));
     const options = [...signature.options.values()].flatMap(({ name, argument }) => {
-      // The option for a block whose first element has the word is a copy of that block.
+      // If a block's token is on its first element, the option refers to a copy of the block, so the value is looked up
+      // by name.
       const [, block] = [...values].find(([one]) => one.type === 'block' && one.name === argument.name) ?? [];
       const value = values.get(argument) ?? (argument.type === 'block' ? block : undefined);
       return value === undefined ? [] : [[name, value]];
@@ -58,7 +61,10 @@ export class CallMaker {
     return { method: signature.name, given, words: this.words };
   }
 
-  /** Returns the value of a parameter in one of the ways in which it can be written. */
+  /**
+   * Returns the JavaScript arguments for one parameter, in a randomly chosen accepted form (array, rest arguments or
+   * object).
+   */
   private spelled(argument: MethodArgument): unknown[] {
     const value = this.values.get(argument);
     if (argument.multiple !== true || value === undefined || argument.type === 'oneof' || isOpenBlock(argument))
@@ -67,13 +73,14 @@ export class CallMaker {
     if (argument.encoding !== undefined) return list;
     const asObject = (parts: unknown[]) =>
       Object.fromEntries(parts.map((one, i) => [propertyOf(argument.arguments![i]), one]));
-    // A score and its member cannot be an array.
+    // A score and member pair cannot be passed as an array, so it is always converted to an object.
     const asList =
       argument.type === 'block' && (nameInPair(argument) === 1 || this.choice.chance(0.3)) ? list.map(asObject) : list;
     if (this.choice.chance(0.5)) return [asList];
     if (list.length === 1 || (this.signature.hasRest && argument.type !== 'block')) return list.flat();
     const nameAt = nameInPair(argument);
-    // An object has each name once, and puts numeric names first.
+    // The object form needs unique, non-numeric names, because an object drops duplicate keys and orders integer keys
+    // first.
     const names = new Set(
       list.map((pair) => pair[nameAt]).filter((name) => typeof name === 'string' && /^\D/.test(name)),
     );
@@ -82,7 +89,10 @@ export class CallMaker {
     return [Object.fromEntries(list.map((pair) => [pair[nameAt], pair[1 - nameAt]]))];
   }
 
-  /** Returns the values of the arguments, without the counts. */
+  /**
+   * Appends the arguments in `all` to the expected command, and returns their values. Count arguments such as `numkeys`
+   * are appended but not returned.
+   */
   private addAll(all: readonly MethodArgument[]): unknown[] {
     const values: unknown[] = [];
     for (const [i, argument] of all.entries()) {
@@ -146,7 +156,8 @@ export class CallMaker {
     if (argument.name === 'serialized-value')
       return spec.group === 'scripting' ? payloads.libraries : choice.one(payloads.values);
     const pool = poolOf(fullName, argument);
-    // An extreme number can ask for a reply or a value of any size.
+    // Extreme values are used only for string arguments, because an extreme number can request an arbitrarily large
+    // reply or value.
     return valueFrom(pool, choice, argument.type === 'string' && pool.extreme.includes('HYLL') ? 0.1 : 0);
   }
 }

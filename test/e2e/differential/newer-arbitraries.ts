@@ -144,7 +144,9 @@ const VALKEY: readonly Row[] = [
   ['GEOSEARCHSTORE', oneOf('geo:2'), word('geo:1'), polygon, order],
 ];
 
-/** Corrects the key count to half the number of words, because each key has a value. */
+/**
+ * Halves the key count of MSETEX, because `counted` counts both keys and values. Deliberately wrong counts are kept.
+ */
 function perPair([count, ...words]: Words): Words {
   return [Number(count) === words.length ? String(words.length / 2) : count, ...words];
 }

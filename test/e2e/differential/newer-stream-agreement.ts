@@ -11,7 +11,7 @@ const OPEN_FIELDS: readonly Reply[] = [
 const ID = /^\d+-\d+$/;
 const isId = (reply: Reply): reply is string => typeof reply === 'string' && ID.test(reply);
 
-/** A pending entry or a claimed one ends with a time and the number of deliveries. */
+/** Masks the time in a pending or claimed entry. Such an entry ends with a time and a delivery count. */
 function withoutTime(items: readonly Reply[]): readonly Reply[] {
   const { length } = items;
   const isPending =

@@ -42,7 +42,7 @@ const fields = fc.oneof(
 );
 const claimIdle = oneOf('0', '0', '600000', '600000', '-1', 'x');
 
-/** Commands on the key whose last id lies in a far future. */
+/** Commands for idempotent producers (IDMP). They mostly use the FUTURE stream, whose last id is in the far future. */
 export const PRODUCERS: readonly Row[] = [
   ['XADD', word(FUTURE), word('99999999999999-*'), fields],
   ...Array.from({ length: 5 }, (): Row => ['XADD', word(FUTURE), word('NOMKSTREAM'), producer, word('*'), fields]),
@@ -138,5 +138,8 @@ const NEWER: readonly Row[] = [
   ['DEL', word('a')],
 ];
 
-/** The older commands of stream-arbitraries.ts occur now and then. */
+/**
+ * All generated commands, weighted toward the newer ones. The older commands from stream-arbitraries.ts occur
+ * occasionally.
+ */
 export const NEWER_STREAMS: readonly Row[] = [...NEWER, ...NEWER, ...NEWER, ...PRODUCERS, ...STREAMS];

@@ -34,8 +34,8 @@ function sameTime(a: Reply, b: Reply, { perSecond, isRemaining }: TimeReply): bo
 }
 
 /**
- * Returns true for intended differences from Redis 7.0.15: Skein does as later versions, or as
- * docs/guide/differences.md says. `left` is the reply of Redis.
+ * Returns true for intended differences from Redis 7.0.15, where Skein follows later versions or
+ * docs/guide/differences.md. `left` is Redis's reply.
  */
 function isListed(name: string, words: Words, left: Reply, right: Reply): boolean {
   // Valkey accepts a start without an end.
@@ -120,7 +120,7 @@ function sameNearness(words: Words, left: Reply, right: Reply): boolean {
   return members(left) === members(right);
 }
 
-/** True where the replies to one command agree. */
+/** Returns true if Redis's reply `a` and the tested server's reply `b` to the command `words` are equivalent. */
 export function repliesAgree(words: Words, a: Buffer, b: Buffer): boolean {
   if (a.equals(b)) return true;
   const [left, right] = [decodeReply(a), decodeReply(b)];

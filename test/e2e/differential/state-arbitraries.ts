@@ -100,7 +100,7 @@ const NACKS: readonly Row[] = [
   ['XNACK', stream, group, oneOf('SILENT', 'FAIL', 'FATAL'), counted, maybe(word('FORCE'))],
   ['XNACK', stream, group, word('FAIL'), counted, maybe(pair('RETRYCOUNT', large))],
 ];
-/** Its last id lies in a far future, so that `*` gives the same id whenever the commands run. */
+/** A stream whose last id is in the far future, so that `*` generates the same id regardless of the clock. */
 const future = word('x:future');
 const openingFuture = fc.constant([['XADD', 'x:future', '99999999999999-0', 'f', 'v']]);
 const PRODUCERS: readonly Row[] = [

@@ -13,7 +13,10 @@ import { type Mode, Side } from './twin-side.ts';
 
 /** Lua's numbers are doubles, so a script rounds larger integers, and the conversion of 2^63 depends on the CPU. */
 const LARGEST_EXACT = 2 ** 53;
-/** A time in the past deletes the key at once, but Redis first sends an event for the change. */
+/**
+ * Matches expiry options. Keyspace events are not compared for bursts that use them, because a time in the past deletes
+ * the key at once, but Redis first sends an event for the write.
+ */
 const TIMES = /^(ex|px)(at)?$/i;
 
 /** Redis sends no event for a key that BITFIELD creates when its only operation fails. */
@@ -91,7 +94,8 @@ export class Twins {
   }
 
   /**
-   * Plays the steps from an empty server; throws at the first reply that differs, and at differing contents at the end.
+   * Runs the steps on both servers, starting with no data. Throws at the first reply that differs, or if the final data
+   * differs.
    */
   async play(steps: readonly Step[]): Promise<void> {
     await Promise.all([this.oracle.clear(), this.tested.clear()]);

@@ -79,7 +79,7 @@ function scripted(words: Words): Words {
   return ['EVAL', 'return redis.call(unpack(ARGV))', '0', ...words];
 }
 
-/** The elements of an array, as bytes. */
+/** Splits a RESP array into the raw bytes of its elements. */
 function elementsOf(reply: Buffer): Buffer[] {
   const elements: Buffer[] = [];
   for (let at = reply.indexOf('\n') + 1; at < reply.length; ) {

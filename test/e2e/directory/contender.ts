@@ -1,6 +1,7 @@
 /**
- * A process of directory-race.test.ts. Its arguments are the library, the directory, the log and its own name. Each
- * input makes it try to start a server. Once it owns one, it counts, and appends each acknowledged number to the log.
+ * Child process of directory-race.test.ts. Arguments: library path, data directory, log file, process name. Any input
+ * on stdin triggers an attempt to become the owner of the directory. Once it is the owner, the process increments a
+ * counter forever and appends each acknowledged value to the log file.
  */
 import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,7 +15,7 @@ let isTrying = false;
 
 async function contend(): Promise<void> {
   isTrying = true;
-  // Only an owner has a log.
+  // Only the owner runs a server and therefore logs, so a call of `log` shows that this process is the owner.
   let isOwner = false;
   const options = { dir, port: false, appendfsync: 'always', shards: 2, ownerTimeout: 600_000 } as const;
   const server = await createServer({ ...options, log: () => (isOwner = true) });

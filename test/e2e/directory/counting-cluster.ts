@@ -1,6 +1,6 @@
 /**
- * Four workers of node:cluster count on one directory, and the primary kills the owner again and again. Arguments: the
- * library, the directory, the number of kills. It prints a Result as JSON, or fails.
+ * Four node:cluster workers increment counters in one data directory while the primary repeatedly kills the owner.
+ * Arguments: library path, data directory, number of kills. Prints a Result as JSON, or exits with an error.
  */
 import assert from 'node:assert/strict';
 import cluster, { type Worker } from 'node:cluster';
@@ -10,10 +10,10 @@ import type * as Library from '../../../src/embedded/package-entry.ts';
 import { pauseFor, TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 
 export interface Result {
-  /** The shared count, and the sum of the counts of all workers that have lived. */
+  /** The final value of the shared counter. `sum` is the sum of the per-worker counters, including killed workers. */
   readonly total: number;
   readonly sum: number;
-  /** The ms from each kill until a worker has been answered by the next owner. */
+  /** For each kill, the milliseconds until a worker received a reply from the next owner. */
   readonly pausesMs: number[];
 }
 
@@ -22,7 +22,10 @@ const [library, dir, kills] = process.argv.slice(2);
 const open = () =>
   (createRequire(import.meta.url)(library) as typeof Library).createServer({ dir, ownerTimeout: 120_000 });
 
-/** Each reply must be the worker's own last count plus one, so a write that is lost or repeated ends it. */
+/**
+ * Increments counters forever. Each reply must be the previous value plus one, so a lost or duplicated write fails an
+ * assertion and terminates the worker.
+ */
 async function count(): Promise<never> {
   const { db } = await open();
   const own = `worker:${cluster.worker!.id}`;
@@ -35,7 +38,7 @@ async function count(): Promise<never> {
 }
 
 async function supervise(): Promise<Result> {
-  /** The last reports, by the ids of the workers. */
+  /** The latest report of each worker, by worker id. */
   const reports = new Map<number, { count: number; owner: number }>();
   const living = new Set<Worker>();
   const start = (): void => void living.add(cluster.fork());

@@ -1,4 +1,7 @@
-/** What a deployment does to a directory: processes with changed settings, rolling reloads, and scripts of root. */
+/**
+ * Tests a shared data directory during deployments: processes with changed settings, rolling reloads, and scripts that
+ * run as root.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -14,7 +17,7 @@ import { Opener } from './opener.ts';
 import { newDirectory } from './surroundings.ts';
 
 const { createServer } = await builtLibrary();
-/** A busy machine must not look like a blocked owner. */
+/** A long timeout, so that a loaded test machine is not mistaken for a blocked owner. */
 const PATIENT = { ownerTimeout: 120_000 };
 
 async function open(options: ServerOptions): Promise<SkeinServer> {
@@ -24,12 +27,14 @@ async function open(options: ServerOptions): Promise<SkeinServer> {
 }
 
 const spawn = (options: ServerOptions): Promise<Opener> => Opener.open({ ...PATIENT, ...options });
-/** CONFIG is not repeated after a take-over, so a test first waits for the next owner with a read. */
+/**
+ * Runs CONFIG GET. CONFIG is not retried after a takeover, so a test must first wait for the next owner with a read.
+ */
 const config = ({ db }: SkeinServer, ...names: string[]) => db.async.call('CONFIG', 'GET', ...names);
 const ownerSeenBy = async (one: Opener): Promise<number> =>
   Number(/process_id:(\d+)/.exec(String(await one.run("db.call('INFO', 'server')")))![1]);
 
-/** Collects the warnings about options until the end of the test. */
+/** Collects the messages of SKEIN_OPTION_NOT_APPLIED warnings until the test finishes. */
 function collectWarnings(): string[] {
   const texts: string[] = [];
   const collect = ({ code, message }: NodeJS.ErrnoException) =>
@@ -72,7 +77,7 @@ describe('the settings of a newcomer', () => {
     const server = await open({ dir, shards: 4, port: (taken.address() as AddressInfo).port, maxmemory: 2 ** 30 });
     await waitUntil('the warnings', () => warnings.length === 2);
     expect(warnings).toEqual([expect.stringContaining('shards cannot change'), expect.stringContaining('of port')]);
-    // A start with the shards or the port of this process would fail.
+    // Force a takeover. It would fail if this process started the server with its own `shards` or `port` option.
     await owner.kill();
     await server.db.async.get('k');
     expect(await config(server, 'maxmemory')).toEqual({ maxmemory: String(2 ** 30) });
@@ -156,7 +161,7 @@ describe('the next owner', () => {
 describe.runIf(process.getuid?.() === 0)('the files that root creates', () => {
   const APPLICATION = 65534;
 
-  /** Returns the distinct kinds, owners, groups and modes in the data set. */
+  /** Returns the distinct combinations of file type, owner, group and mode in the AOF directory. */
   function rightsIn(dir: string): string[] {
     const home = join(dir, 'appendonlydir');
     const all = ['', ...readdirSync(home, { recursive: true, encoding: 'utf8' })].map((one) =>

@@ -1,4 +1,6 @@
-/** Eight processes race for one directory, and its owner is killed again and again. OWNER_KILLS sets how often. */
+/**
+ * Eight processes race to own one directory, and the owner is killed repeatedly. OWNER_KILLS sets the number of kills.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +22,7 @@ const COMMANDS = [
 class Race {
   readonly directory = newDirectory();
   readonly log = join(newDirectory(), 'log');
-  /** What processes that were not killed have said at their end. */
+  /** The stderr output of processes that exited without being killed by the test. */
   readonly failures: string[] = [];
   readonly killed = new Set<string>();
   private readonly running: { name: string; child: ChildProcess }[] = [];
@@ -41,7 +43,7 @@ class Race {
     const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
     let output = '';
     child.stderr!.on('data', (chunk) => (output += chunk));
-    // A process may be killed before it reads.
+    // Ignore write errors: a process may be killed before it reads its stdin.
     child.stdin!.on('error', () => {});
     child.on('close', () => this.killed.has(name) || this.failures.push(`${name}: ${output}`));
     this.ends.push(new Promise((resolve) => child.on('close', resolve)));
@@ -58,7 +60,7 @@ class Race {
     this.running[place].child.kill('SIGKILL');
   }
 
-  /** Lets all processes try at the same moment. */
+  /** Signals all processes to try to become the owner at the same time. */
   urge(): void {
     for (const { child } of this.running) child.stdin!.write('.');
   }
@@ -69,7 +71,7 @@ class Race {
     return lines.map((line) => ({ name: line.split(' ')[0], count: Number(line.split(' ')[1]) }));
   }
 
-  /** Waits until a process that has not been killed writes. Returns its place. */
+  /** Waits until a process that has not been killed logs a write. Returns that process's index in COMMANDS. */
   async nextOwner(): Promise<number> {
     let name = '';
     const hasOwner = (): boolean => {
@@ -98,7 +100,7 @@ test.skipIf(!canUnshare)('there are never two owners, and nothing acknowledged i
     race.replace(owner);
     race.urge();
     if (kills % 2 === 0) continue;
-    // This one may be showing its claim, or recovering the files.
+    // Also kill a random process, which may be publishing its lock claim or recovering the data files.
     await pauseFor(Math.random() * 300);
     race.replace(Math.floor(Math.random() * COMMANDS.length));
   }
@@ -110,7 +112,7 @@ test.skipIf(!canUnshare)('there are never two owners, and nothing acknowledged i
   const owners = writes.filter(({ name }, i) => name !== writes[i - 1]?.name).map(({ name }) => name);
   expect(owners.length, 'an owner has written again after another one').toBe(new Set(owners).size);
   expect(writes.filter(({ count }, i) => i > 0 && count <= writes[i - 1].count)).toEqual([]);
-  // Each process has shown at most two claims, and those of earlier ones were removed.
+  // Claim files must not accumulate: each process publishes at most two, and those of killed processes are removed.
   expect(readdirSync(race.directory).length).toBeLessThan(3 * COMMANDS.length);
   const refusals = statSync(`${race.log}.refusals`).size;
   expect(refusals).toBeGreaterThan(0);

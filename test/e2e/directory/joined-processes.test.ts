@@ -1,4 +1,4 @@
-/** Several processes on one directory. The test's own process is one that joins. */
+/** Tests several processes that share one data directory. The test process is one of the joined processes. */
 import { once } from 'node:events';
 import { chmodSync, readdirSync } from 'node:fs';
 import net from 'node:net';
@@ -18,7 +18,7 @@ import { Opener } from './opener.ts';
 import { newDirectory } from './surroundings.ts';
 
 const { createServer, ioredisOptions, nodeRedisOptions } = await builtLibrary();
-/** A busy machine must not look like a blocked owner. */
+/** A long timeout, so that a loaded test machine is not mistaken for a blocked owner. */
 const PATIENT = { ownerTimeout: 120_000 };
 const IS_UNIX = process.platform !== 'win32';
 const ABORTED = expect.objectContaining({ code: 'SKEIN_TRANSACTION_ABORTED' });
@@ -193,7 +193,7 @@ describe('a take-over', () => {
       runs++;
       db.incrby('n', 1000);
       owner.child.kill('SIGKILL');
-      // The signal takes effect a moment later.
+      // SIGKILL is delivered asynchronously, so keep reading until the transaction aborts.
       for (;;) db.get('n');
     };
     expect(() => db.transaction(body, { timeout: 120_000 })).toThrow(ABORTED);
@@ -216,7 +216,7 @@ describe('a take-over', () => {
     const first = await pair();
     await first.owner.run("dieBefore('PUBLISH')");
     expect(() => first.db.publish('news', 'hello')).toThrow(UNKNOWN);
-    // After NOSCRIPT the caller would send EVAL, and count twice.
+    // The call must not fail with NOSCRIPT: the caller would then fall back to EVAL and increment twice.
     const { owner, db } = await pair();
     const sha = db.call('SCRIPT', 'LOAD', "return redis.call('INCRBY', KEYS[1], 1000)") as string;
     await owner.run("dieAfter(':1000')");
@@ -268,7 +268,10 @@ describe('a take-over', () => {
 });
 
 describe('a blocked owner', () => {
-  /** The owner runs a script that joins, and waits for it without its event loop. */
+  /**
+   * Makes the owner run a child script that joins the directory. The owner waits for the child synchronously, which
+   * blocks the owner's event loop.
+   */
   const runScript = (owner: Opener, dir: string, ownerTimeout: number): Promise<unknown> => {
     const script = `require(process.argv[1]).createServer(${JSON.stringify({ dir, ownerTimeout })})
       .then((server) => (console.log(server.db.incr('n')), server.close()), ({ message }) => console.log(message))`;
@@ -303,7 +306,7 @@ describe('a blocked owner', () => {
     await db.async.get('k');
     owner.child.kill('SIGSTOP');
     const codes: string[] = [];
-    // Each database has a connection of its own.
+    // Each database uses a separate connection.
     const calls = [0, 1, 2].map((one) => db.async.withDatabase(one).get('k'));
     for (const call of calls) call.catch(({ code }) => codes.push(code));
     await Promise.allSettled([calls[0]]);
@@ -367,7 +370,8 @@ describe('who may open', () => {
     chmodSync(dir, mode);
     await Opener.open({ dir });
     const stranger = await Opener.start();
-    // The other user may be unable to read the library's files, so a first server loads them.
+    // The unprivileged user may be unable to read the library's files, so load them by starting a server before
+    // setuid().
     await stranger.run(
       'createServer({ ownThread: true }).then((one) => one.close()).then(() => process.setuid(65534))',
     );

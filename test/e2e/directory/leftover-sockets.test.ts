@@ -1,4 +1,4 @@
-/** `fs.cp` refuses sockets, so a program must leave none in its directory. */
+/** Checks that a program leaves no Unix sockets in its data directory, because `fs.cp` fails on sockets. */
 import { readdirSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { Opener } from './opener.ts';
 import { newDirectory } from './surroundings.ts';
 
-/** A busy machine must not look like a blocked owner. */
+/** A long timeout, so that a loaded test machine is not mistaken for a blocked owner. */
 const PATIENT = { ownerTimeout: 120_000 };
 const TRANSACTION = "db.transaction((tx) => tx.incr('n'), { timeout: 120000 })";
 
@@ -15,14 +15,17 @@ const socketsIn = (dir: string): string[] =>
     .filter((entry) => entry.isSocket())
     .map(({ name }) => name);
 
-/** Lets another process run a transaction, for which the owner opens the socket of its gateway. */
+/** Runs a transaction from another process, which makes the owner open its gateway socket. */
 async function useGateway(dir: string): Promise<void> {
   const joiner = await Opener.open({ dir, ...PATIENT });
   await joiner.run(TRANSACTION);
   await joiner.kill();
 }
 
-/** Runs code that ends the process, and returns the value of `n` in a copy of the directory. */
+/**
+ * Runs the code `end`, which terminates the owner. Then checks that no socket is left, and returns the value of `n` in
+ * a copy of the directory.
+ */
 async function countInCopy(owner: Opener, dir: string, end: string): Promise<unknown> {
   owner.child.send(end);
   await owner.exited;

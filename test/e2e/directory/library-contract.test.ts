@@ -1,4 +1,4 @@
-/** One contract in every role: the same tests run against each kind of `db`. */
+/** Contract tests for `db`. The same tests run in every role (see ROLES), because all roles must behave alike. */
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
@@ -15,7 +15,7 @@ const withCode = (code: string) => expect.objectContaining({ code });
 const INVALID_STATE = withCode('SKEIN_INVALID_STATE');
 const INVALID_ARGUMENT = withCode('SKEIN_INVALID_ARGUMENT');
 const ABORTED = withCode('SKEIN_TRANSACTION_ABORTED');
-/** A busy machine must not abort a transaction. */
+/** A long timeout, so that a transaction is not aborted on a loaded test machine. */
 const PATIENT = { timeout: 120_000 };
 
 interface Opened {
@@ -35,7 +35,7 @@ const ROLES: Record<string, (options: ServerOptions) => Promise<Opened>> = {
   async 'an attached thread'(options) {
     const { server } = await open({ ...options, ownThread: true });
     const shared = server.share() as Share;
-    // The thread that admits others can start only while the event loop of the main thread turns.
+    // The watcher thread, which admits attached threads, can start only while the main thread's event loop is running.
     await waitUntil('the watcher runs', () => Atomics.load(new Int32Array(shared.control), CONTROL.watcher) !== 0);
     await nextIteration();
     return { server, db: attach(shared) };
@@ -49,7 +49,7 @@ const ROLES: Record<string, (options: ServerOptions) => Promise<Opened>> = {
     const opened = await open(options);
     opened.db.transaction((tx) => tx.del('nothing'), PATIENT);
     await owner.kill();
-    // Unlike CLIENT LIST, a read is repeated if it was still sent to the dead owner.
+    // Wait for the takeover with a read. Unlike CLIENT LIST, a read is retried if it was sent to the dead owner.
     opened.db.dbsize();
     const clients = (): string => String(opened.db.call('CLIENT', 'LIST'));
     await waitUntil('synchronous calls to use the own server', () => clients().includes('name=program'));
@@ -78,7 +78,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     const large = Buffer.alloc(1_000_000, 'x\r\n');
     const results = transact((tx) => {
       tx.hset(`order:${tx.incr('id')}`, { item: 'tea' });
-      // `db` is part of the transaction, too.
+      // Calls on `db` inside the callback are also part of the transaction.
       db.withDatabase(3).set('large', large);
       expect(() => tx.lpush('id', 'x')).toThrow(withCode('WRONGTYPE'));
       expect(() => tx.withDatabase(16).get('id')).toThrow('out of range');
@@ -203,7 +203,8 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     for (let i = 0; i < 3000; i++) pending.push(db.async.set(`filler:${i}`, value), db.async.get(`filler:${i}`));
     pending.push(db.async.set('k', 'first'));
     db.set('k', 'second');
-    // Each form has a connection of its own. The scripts all write to database 0.
+    // Each entry of `forms` uses a separate connection. All scripts write to database 0, so one list records their
+    // order.
     const append = "redis.call('SELECT', 0) return redis.call('RPUSH', 'log', ARGV[1])";
     for (let i = 0; i < 60; i++) {
       if (i % 10 === 9) transact((tx) => tx.rpush('log', i));
@@ -256,7 +257,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(connections() - before).toBeLessThan(5);
   });
 
-  // An attached thread does not close the server.
+  // The remaining tests cover close(), which does not apply to an attached thread.
   if (role === 'an attached thread') return;
 
   test('close() lets pending calls finish, and ends those that block', async () => {

@@ -1,4 +1,7 @@
-/** Whatever writes the files of a directory holds their lock, and the second one gets a clear refusal. */
+/**
+ * Checks that every writer of a data directory holds the lock on its files, and that a second writer fails with a clear
+ * error.
+ */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ function inside(directory: string, options: Options, more: Partial<StartOptions>
   return { command: SKEIN, directory, options, skeinOptions: { workers: 1, shards: 1 }, ...more };
 }
 
-/** Returns the log of a start that must fail. */
+/** Starts a server that must exit with code 1, and returns its log. */
 async function refusal(start: StartOptions): Promise<string> {
   const server = servers.add(await ServerProcess.spawn(start));
   expect(await server.ready()).toBe(false);
@@ -36,7 +39,7 @@ async function refusal(start: StartOptions): Promise<string> {
 }
 
 test('a server in another container or on another platform is refused, also while the owner is stopped', async () => {
-  // The path is too long for the address of a socket.
+  // Use a path that exceeds the length limit of a Unix socket address.
   const directory = join(newDirectory(), 'deep'.repeat(30));
   mkdirSync(directory);
   const owner = await servers.start(inside(directory, JOURNAL, { nodeOptions: posingAs('darwin') }));

@@ -1,4 +1,4 @@
-/** Another process that opens a directory with the built library, and runs the code that a test sends it. */
+/** Test helper: a child process that opens a directory with the built library and evaluates code sent by the test. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -9,9 +9,10 @@ import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { newDirectory } from './surroundings.ts';
 
 /**
- * `dieBefore(text)` kills the process when it is about to run a request that has this text. `dieAfter(text)` kills it
- * when it has run a request, and is about to send a reply that has the text. `dieAtJournal(text, moment)` kills it
- * 'before' or 'after' it writes a record with the text to the journal.
+ * Source of the child process. It provides three crash hooks, each of which sends SIGKILL to the process:
+ * - `dieBefore(text)`: before it executes a request that contains `text`.
+ * - `dieAfter(text)`: after it has executed a request, just before it sends a reply that contains `text`.
+ * - `dieAtJournal(text, moment)`: 'before' or 'after' it writes a record that contains `text` to the AOF.
  */
 const PROGRAM = `
 const library = process.argv[2], { createServer } = require(library), { Socket } = require('node:net');
@@ -42,7 +43,9 @@ process.on('message', (code) => (async () => eval(code))().then(
 ));
 `;
 
-/** The process is killed at the end of the test. Its code can use `server` and `db`. */
+/**
+ * Controls one child process, which is killed when the test finishes. Code passed to run() can use `server` and `db`.
+ */
 export class Opener {
   readonly child: ChildProcess;
   readonly exited: Promise<unknown>;
@@ -70,7 +73,10 @@ export class Opener {
     await this.run(`createServer(${JSON.stringify(options)}).then((one) => void ({ db } = server = one))`);
   }
 
-  /** Resolves with the value of an expression, or rejects with its error. One runs at a time. */
+  /**
+   * Evaluates `code` in the child process, and resolves with its value or rejects with its error. Calls must not
+   * overlap.
+   */
   async run(code: string): Promise<unknown> {
     this.child.send(code);
     const [{ value, error }] = await once(this.child, 'message');

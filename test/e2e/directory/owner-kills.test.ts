@@ -10,7 +10,10 @@ import { newDirectory } from './surroundings.ts';
 import type { Result as Transfers } from './transferring-cluster.ts';
 
 const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
-/** Each kill waits for a take-over and for a new worker, which is slow on a busy machine. */
+/**
+ * The timeout grows with the number of kills: each kill waits for a takeover and a new worker, which is slow on a
+ * loaded machine.
+ */
 const LIMITS = { timeout: 240_000 + 15_000 * Number(OWNER_KILLS) };
 
 test('four workers of node:cluster count exactly while their owner is killed', LIMITS, async ({ signal }) => {

@@ -19,10 +19,10 @@ afterEach(async () => {
 
 const remove = (path: string): void => rmSync(path, { recursive: true, maxRetries: 5 });
 
-/** Puts a copy in the place of `path`, as the restore of a backup does. */
+/** Replaces `path` with a copy of itself, as restoring a backup would. */
 function replace(path: string): void {
   const spare = newDirectory();
-  // The server may rename a temporary file during the copy, and cpSync refuses sockets.
+  // Skip temporary files, which the server may rename during the copy, and sockets, on which cpSync fails.
   const filter = (file: string): boolean => !basename(file).startsWith('temp-') && !lstatSync(file).isSocket();
   cpSync(path, join(spare, 'copy'), { recursive: true, filter });
   renameSync(path, join(spare, 'old'));
@@ -117,7 +117,7 @@ test('the only member of a Raft group answers like a single server', async () =>
   const [busy, client] = [await member.connect(), await member.connect()];
   await client.must('SET', 'k', 1);
   replace(join(member.directory, 'raft'));
-  // The write that meets the failure gets an error or loses its connection. It must not wait for ever.
+  // The write that hits the disk failure must get an error or lose its connection. It must not hang.
   await waitUntil('a failed write', () =>
     busy.must('INCR', 'n').then(
       () => false,

@@ -1,17 +1,17 @@
-/** The places from which processes meet in one directory: other namespaces, and other platforms. */
+/** Helpers that run processes on one directory from different Linux namespaces or with a faked platform. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 
-/** Options of `unshare`. A new network has no loopback interface. */
+/** Options for `unshare`. In a new network namespace the loopback interface is down. */
 export const OWN_NETWORK = ['--map-root-user', '--net'];
 export const CONTAINER = [...OWN_NETWORK, '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 export const canUnshare = spawnSync('unshare', [...CONTAINER, 'true']).status === 0;
 
-/** Returns the options with which Node.js reports another platform. */
+/** Returns Node.js options that make `process.platform` report the given platform. */
 export function posingAs(platform: string): string[] {
   return ['--import', `data:text/javascript,Object.defineProperty(process,"platform",{value:"${platform}"})`];
 }

@@ -1,7 +1,7 @@
 /**
- * Four workers of node:cluster transfer money in transactions that throw at random, while owners and callers are
- * killed.
- * Arguments: the library, the directory, a free port, the number of kills. It prints a Result as JSON, or fails.
+ * Four node:cluster workers transfer money in transactions that throw at random, while owners and joined callers are
+ * killed. Arguments: library path, data directory, a free port, number of kills. Prints a Result as JSON, or exits with
+ * an error.
  */
 import assert from 'node:assert/strict';
 import cluster, { type Worker } from 'node:cluster';
@@ -14,9 +14,9 @@ export interface Result {
   readonly commits: number;
   readonly ownerKills: number;
   readonly callerKills: number;
-  /** The number of transactions that a surviving worker saw aborted by the death of the owner. */
+  /** The number of transactions of surviving workers that were aborted because the owner died. */
   readonly aborts: number;
-  /** How often the sum was checked at the replica. */
+  /** How often the sum of the balances was checked on the replica. */
   readonly replicaChecks: number;
 }
 
@@ -44,7 +44,10 @@ function checkSum(db: Library.Transaction): void {
   );
 }
 
-/** The worker's counter must equal its own count of commits, so a lost, repeated or misreported commit ends it. */
+/**
+ * Runs transfers forever. The worker's counter key must equal its local commit count, so a lost, duplicated or
+ * misreported commit fails an assertion and terminates the worker.
+ */
 async function transfer(): Promise<never> {
   const { db } = await open();
   const counter = `commits:${cluster.worker!.id}`;
@@ -75,7 +78,7 @@ async function transfer(): Promise<never> {
 }
 
 class Supervisor {
-  /** The last reports, by the ids of the workers. */
+  /** The latest report of each worker, by worker id. */
   private readonly reports = new Map<number, Report>();
   private readonly living = new Set<Worker>();
   private ownerKills = 0;
@@ -106,7 +109,10 @@ class Supervisor {
     await waitUntil('all workers', () => [...this.living].every((one) => this.ownerSeenBy(one)), 4 * TIMEOUT_MS);
   }
 
-  /** Of four kills, two hit the owner at a random moment, one the owner in its own transaction, and one a caller. */
+  /**
+   * Kills one worker. In each cycle of four kills, two hit the owner at a random time, one hits the owner inside its
+   * own transaction, and one hits a joined process inside a transaction.
+   */
   private async killOne(kill: number): Promise<void> {
     const owner = this.ownerSeenBy([...this.living][0])!;
     if (kill % 4 === 3) return this.kill(anyOf([...this.living].filter((one) => one !== owner)), 'in a transaction');
@@ -119,7 +125,7 @@ class Supervisor {
     if (when === 'at once') worker.process.kill('SIGKILL');
     else worker.send('die');
     const [code, signal] = await once(worker.process, 'exit');
-    // Windows has no signals, so a process that kills itself has an exit code.
+    // Windows has no signals, so a process that kills itself reports exit code 1 instead.
     if (process.platform === 'win32' && when === 'in a transaction') assert.equal(code, 1);
     else assert.equal(signal, 'SIGKILL');
   }
@@ -129,7 +135,7 @@ class Supervisor {
       checkSum(db);
       this.replicaChecks++;
     } catch (error) {
-      // Each new owner sends a full sync.
+      // The replica may be unavailable, because each takeover causes a full sync.
       if (!['LOADING', 'SKEIN_NOT_SYNCED'].includes(Object(error).code)) throw error;
     }
   }
@@ -149,7 +155,7 @@ class Supervisor {
   }
 }
 
-/** Ends a failed worker with another exit code than that of a kill on Windows. */
+/** Exits a failed worker with code 2, to distinguish a failure from a kill, which gives code 1 on Windows. */
 function fail(error: unknown): never {
   console.error(error);
   process.exit(2);

@@ -1,5 +1,6 @@
 /**
- * The library in a process that is not a plain one: it starts or says why not, and its address leads to its own data.
+ * Tests the library in unusual processes, such as node:cluster workers or a process without a loopback interface. The
+ * server must either start or report why it cannot, and its address must lead to its own data.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +24,10 @@ async function linesOf(code: string, [program, ...args]: string[] = [process.exe
   return stdout.trim().split('\n').sort();
 }
 
-/** Three workers start a server each, and keep it until all have reported what their own address leads to. */
+/**
+ * Starts a server in each of three node:cluster workers. Each worker reports whose data its server's address leads to,
+ * and all servers run until every worker has reported.
+ */
 function inClusterWorkers(options: string): Promise<string[]> {
   return linesOf(`
     const cluster = require('node:cluster'), net = require('node:net'), { once } = require('node:events');
@@ -66,7 +70,7 @@ test.skipIf(!canUnshare)('a server starts and closes without a loopback interfac
 
 test('the host is an address on which the server listens', async () => {
   const { createServer } = await builtLibrary();
-  // The first address is optional, and belongs to no machine.
+  // The "-" marks the first address as optional. That address is reserved for documentation, so binding to it fails.
   await using server = await createServer({ bind: '-192.0.2.1 127.0.0.1' });
   expect(server.host).toBe('127.0.0.1');
 });

@@ -1,6 +1,6 @@
 /**
- * An embedded replica whose link or master fails: what reads show, what becomes of writes, and the bounds on what
- * waits.
+ * Tests an embedded replica whose replication link or master fails: what reads return, how writes are settled, and the
+ * limits on pending calls.
  */
 import { randomBytes } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
@@ -76,7 +76,8 @@ test('after the timeout, the error of a write says whether it has run', async ()
   const { master, proxy, db, replica } = await startBehindProxy({ replica: { timeout: 200, waitForSync: false } });
   await waitUntil('the data is there', () => replica.status().hasData);
   proxy.hold('link');
-  // On a busy machine so short a timeout can also end the steps before the one that is meant.
+  // On a loaded machine, this short timeout can also expire in an earlier step than the intended one, so the test
+  // retries until it sees the expected code.
   const failsWith = (code: string) => async () => {
     const error = (await outcomeOf(db.async.incr('count'))) as { code: string; result?: number };
     if (error.code === 'SKEIN_REPLICA_BEHIND') expect(error.result).toBeGreaterThan(0);
@@ -98,7 +99,7 @@ test('a write that a new master lacks is reported, although its offset is reache
   proxy.hold('link');
   const written = outcomeOf(db.async.incrby('count', 1n));
   await waitUntil('the master has the write', () => master.db.get('count') === '1');
-  // Its reply comes behind that of the write.
+  // This call is a barrier: its reply arrives after the reply to the write above.
   await expect(db.async.incr('key')).rejects.toMatchObject({ code: 'ERR' });
   proxy.target = next.port;
   proxy.cut('link');
@@ -136,10 +137,11 @@ test.each([
   };
   proxy.target = source.port;
   proxy.cut('link');
-  // These are more than the backlog holds, and the link cannot come back meanwhile.
+  // Force a full sync: these writes overflow the backlog, and the replica cannot reconnect during this synchronous
+  // loop.
   for (let i = 0; i < 5000; i++) source.db.set(`key ${i}`, randomBytes(1000));
   source.db.set('key', 'new');
-  // A load takes several turns of the event loop, so this looks in each one.
+  // Loading takes several event loop turns, so read the data in every turn.
   while (!look()) await setImmediate();
   expect([...seen]).toEqual(expected);
   expect(source.db.call('INFO', 'stats')).toContain(`sync_full:${source === master ? 2 : 1}`);

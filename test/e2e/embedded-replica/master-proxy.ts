@@ -1,11 +1,11 @@
 /**
- * An address in front of a master. It can withhold bytes from the replica's link or from clients, cut them, and lead to
- * another server.
+ * A TCP proxy in front of a master. It can withhold data from the replication link or from client connections, close
+ * either kind of connection, and route new connections to another server.
  */
 import { once } from 'node:events';
 import net from 'node:net';
 
-/** A connection is a `link` from its PSYNC on. */
+/** A connection counts as a `link` (replication link) once it has sent PSYNC, and as a `client` before that. */
 type Kind = 'link' | 'client';
 
 interface Relayed {
@@ -15,7 +15,7 @@ interface Relayed {
 }
 
 export class MasterProxy {
-  /** The port to which new connections lead. */
+  /** The port to which new connections are forwarded. */
   target: number;
   private readonly held = new Set<Kind>();
   private readonly relayed = new Set<Relayed>();
@@ -35,7 +35,7 @@ export class MasterProxy {
     return (this.server.address() as net.AddressInfo).port;
   }
 
-  /** Keeps back what the master sends on connections of this kind, also on new ones. */
+  /** Withholds data that the master sends on current and future connections of this kind, until release() is called. */
   hold(kind: Kind): void {
     this.held.add(kind);
   }
@@ -45,7 +45,7 @@ export class MasterProxy {
     for (const one of this.relayed) if (one.kind === kind) one.near.write(Buffer.concat(one.withheld.splice(0)));
   }
 
-  /** Closes the connections of this kind. What was kept back is lost. */
+  /** Closes the connections of this kind, and discards their withheld data. */
   cut(kind: Kind): void {
     for (const one of this.relayed) if (one.kind === kind) one.near.destroy();
   }
@@ -64,7 +64,7 @@ export class MasterProxy {
       far.write(bytes);
     });
     far.on('data', (bytes: Buffer) => (this.held.has(one.kind) ? one.withheld.push(bytes) : near.write(bytes)));
-    // An error is followed by 'close', which the other side then sees.
+    // Errors can be ignored: each is followed by 'close', which is propagated to the other socket.
     far.on('error', () => {}).on('close', () => near.destroySoon());
     near.on('error', () => {});
     near.on('close', () => {

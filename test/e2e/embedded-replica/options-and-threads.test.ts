@@ -1,4 +1,4 @@
-/** The ways to name a master, and an embedded replica in other threads. */
+/** Tests the options that specify the master of an embedded replica, and use of the replica from other threads. */
 import { dirname } from 'node:path';
 import tls from 'node:tls';
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
@@ -55,12 +55,12 @@ test('a public authority counts only with the right name, and only if the settin
   await startServer({ ...options, 'tls-auth-clients': false, bind: '127.0.0.1 127.0.0.2' });
   const [named, unnamed] = [1, 2].map((last) => `rediss://127.0.0.${last}:${options['tls-port']}`);
   expect(await (await startReplica(named)).db.async.incr('count')).toBe(1);
-  // A failed assertion must not print a server, which is too large for that.
+  // Resolve with the link status rather than the server: a server object is too large to print in a failed assertion.
   const link = (url: string, given = {}) =>
     startReplica(url, given).then(({ replica }) => replica.status().link, String);
   expect(await link(unnamed)).toContain('does not match');
   expect(await link(unnamed, { 'tls-ca-cert-file': FILES.authority.cert })).toBe('up');
-  // No file in this directory has the name of a hash, so it has no authority.
+  // OpenSSL looks up CAs in a directory by hashed file names. This directory contains none, so no CA is trusted.
   expect(await link(named, { 'tls-ca-cert-dir': dirname(FILES.stranger.cert) })).toContain('certificate');
 });
 
@@ -81,7 +81,8 @@ test('writes find the master behind a replica, but not a stranger at its address
   const middle = await startReplica(proxy.port, { port: 0 });
   const { db } = await startReplica(middle.server.port);
   expect([await db.async.incr('count'), db.get('count'), master.db.get('count')]).toEqual([1, '1', '1']);
-  // An address such as 127.0.0.1 leads elsewhere from another machine. The link of the middle stays.
+  // Simulate an address such as 127.0.0.1, which leads to a different server when used from another machine. The
+  // intermediate replica keeps its existing link.
   proxy.target = stranger.port;
   await expect(db.withDatabase(1).async.incr('count')).rejects.toMatchObject({ code: 'SKEIN_NOT_MASTER' });
   expect(stranger.db.withDatabase(1).dbsize()).toBe(0);

@@ -1,4 +1,4 @@
-/** Servers and proxies that end with their test. */
+/** Helpers that start servers and proxies, and close them when the test finishes. */
 import { onTestFinished } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
@@ -11,7 +11,10 @@ export async function startServer(options: ServerOptions = {}): Promise<SkeinSer
   return server;
 }
 
-/** `master` is a port of this machine, or a URL. The timeout is one that a busy machine does not reach. */
+/**
+ * Starts an embedded replica of `master`, which is a local port or a URL. The default timeout is long enough for a
+ * loaded machine.
+ */
 export async function startReplica(master: number | string, options: ServerOptions = {}) {
   const replicaof = typeof master === 'number' ? `127.0.0.1 ${master}` : master;
   const replica = { timeout: TIMEOUT_MS, ...options.replica };
@@ -25,7 +28,9 @@ export async function startProxy(port: number): Promise<MasterProxy> {
   return proxy;
 }
 
-/** Resolves with the error of a call, or with its result as `{ resolved }`. So a test can await it later. */
+/**
+ * Resolves with the call's error, or with its result as `{ resolved }`. It never rejects, so a test can await it later.
+ */
 export function outcomeOf(call: Promise<unknown>): Promise<unknown> {
   return call.then(
     (resolved) => ({ resolved }),

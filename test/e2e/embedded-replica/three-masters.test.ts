@@ -1,4 +1,4 @@
-/** What an embedded replica promises, with Redis 8.8, Valkey 9.1 and Skein as its master. */
+/** Tests the guarantees of an embedded replica with Redis 8.8, Valkey 9.1 and Skein as the master. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -70,7 +70,7 @@ for (const [name, command] of MASTERS)
       await waitUntil('the master has the key', async () => (await client.must('EXISTS', 'key')) === 1);
       const lag = outcomeOf(replica.caughtUp().then(({ bytes }) => bytes! > 1000));
       await expect(replica.caughtUp({ timeout: 50 })).rejects.toMatchObject({ code: 'SKEIN_REPLICA_BEHIND' });
-      // Its reply comes behind the answer that `lag` waits for.
+      // This call is a barrier: its reply arrives after the master's reply to the caughtUp() call of `lag`.
       await expect(db.async.incr('key')).rejects.toMatchObject({ code: 'ERR' });
       proxy.release('link');
       expect([await written, await lag]).toEqual([{ resolved: 1000 }, { resolved: true }]);

@@ -1,4 +1,7 @@
-/** Gives tests records that cannot be applied, and runs `skein check` on their files. */
+/**
+ * Planted faults that produce records which cannot be applied, and a helper that runs `skein check` on the resulting
+ * files.
+ */
 import { execFile } from 'node:child_process';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import type { StartOptions } from '../../support/server-process.ts';
@@ -6,14 +9,14 @@ import type { StartOptions } from '../../support/server-process.ts';
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
 const STAGE = 'ctx.stageEffects(command);';
 
-/** LPUSH runs but is not recorded. So the record of an LSET on its list fails with "no such key". */
+/** LPUSH is executed but not recorded, so replaying a later LSET on the same list fails with "no such key". */
 export const LPUSH_NOT_RECORDED: Plant = {
   file: EXECUTOR,
   text: STAGE,
   replacement: `if (command.fullName === 'lpush') ctx.dirty = 0; ${STAGE}`,
 };
 
-/** The record of an SADD throws after it has changed the data. */
+/** Replaying an SADD record throws after the data has been modified. */
 export const SADD_FAILS_HALFWAY: Plant = {
   file: EXECUTOR,
   text: STAGE,

@@ -12,13 +12,13 @@ export interface Search {
   readonly start: () => Promise<ServerProcess>;
   readonly hunt: Hunt;
   readonly rounds: number;
-  /** After this time a server with a fault counts as stuck. */
+  /** Timeout of one round if a fault is planted. After it, the server is considered hung. */
   readonly roundMs: number;
-  /** There is a fault: it may bring the server down or leave a history that cannot be decided. */
+  /** True if a fault is planted. Server crashes and histories that the checker cannot decide are then tolerated. */
   readonly expected: boolean;
 }
 
-/** A server of two workers with these plants. */
+/** Starts a server with two workers and the given planted faults. */
 export function startPlanted(servers: ServerGroup, plants: readonly Plant[]): Promise<ServerProcess> {
   return servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 4 } });
 }

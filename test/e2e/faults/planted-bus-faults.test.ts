@@ -1,4 +1,7 @@
-/** Each fault breaks one rule of the cluster bus in the product's source, and the simulation must notice it. */
+/**
+ * Mutation tests: each planted fault breaks one rule of the cluster bus in the product's source, and the simulation
+ * must detect it.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,7 @@
 /**
- * Checks that the checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and
- * the same delays without the fault must pass. FAULT_ROUNDS=200 gives the faults and the controls more rounds.
+ * Checks that the linearizability checkers detect real faults. Each planted fault must be found within a bounded number
+ * of rounds, and a control run with the same delays but no fault must pass. FAULT_ROUNDS=200 raises the number of
+ * rounds for both.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
@@ -20,12 +21,15 @@ const RUNS = 'src/engine/dispatch/hold.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
-/** Where a unit releases its latches, and where its handler is about to begin. */
+/**
+ * Source fragments to patch: the latch release of a single command, the latch release of a pipeline batch, and the
+ * point just before the handler runs.
+ */
 const RELEASE = '    this.latching.release();\n    if (this.large.active';
 const RELEASE_OF_RUN = 'for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();';
 const BEGIN = 'this.touchHeld(command, args);';
 
-/** Delays each lookup, so that its result is used later. */
+/** Adds a delay between each key lookup and the use of its result, to widen the race window. */
 const SLOW_LOOKUP: Plant = {
   file: 'src/engine/api/command-context.ts',
   text: 'const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);',
@@ -51,7 +55,7 @@ const RELEASED_TOO_EARLY: Plant[] = [
   { file: EXECUTOR, text: BEGIN, replacement: `this.latching.release(); ${BEGIN}` },
   { file: RUNS, text: 'let continues = true;', replacement: `let continues = true; ${RELEASE_OF_RUN}` },
 ];
-/** A run releases the latch after its first command and continues. */
+/** A pipeline batch releases its latches after the first command, and runs the remaining commands without them. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
   { file: RUNS, text: RELEASE_OF_RUN, replacement: `if (to === from) ${RELEASE_OF_RUN}` },
@@ -62,7 +66,7 @@ const RUN_WITHOUT_LATCH: Plant[] = [
   },
   { file: RUNS, text: '!this.latches[args.keyShard].isSought() &&', replacement: '' },
 ];
-/** A write does not wait for the reads that share its latches. */
+/** A writer does not wait for readers that hold the latch in shared mode. */
 const SHARERS_IGNORED: Plant[] = [
   SLOW_LOOKUP,
   { file: LATCH, text: 'wasShared && !this.outlastSharers()', replacement: 'false' },
@@ -104,7 +108,7 @@ function start(plants: readonly Plant[], crossShard: 'auto' | 'ring'): Promise<S
   return servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 2, 'cross-shard': crossShard } });
 }
 
-/** Clients that race, and the checker that looks at what they saw. */
+/** A concurrent workload, and the checker for the history that its clients observe. */
 interface Hunt {
   readonly crossShard: 'auto' | 'ring';
   readonly plan: (round: number) => Omit<Race, 'seed'>;

@@ -1,11 +1,11 @@
-/** Checks that the race of moving connections detects planted faults. */
+/** Checks that moveRace(), which moves busy connections between workers, detects planted faults. */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { moveRace, RAW_CLIENTS } from '../checkers/move-race.ts';
 
 const CARRY_INPUT = 'connection.continueWith(Buffer.from(input.buffer));';
-/** A lost reply shows as a wait. */
+/** A lost reply is detected by this timeout. */
 const TIMEOUT_MS = 5000;
 
 const servers = new ServerGroup();

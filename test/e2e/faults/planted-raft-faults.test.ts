@@ -1,6 +1,6 @@
 /**
- * Each fault breaks one rule of Raft in the product's source, and a transcript, a story or the simulation must notice
- * it.
+ * Mutation tests: each planted fault breaks one rule of Raft in the product's source, and a transcript, a story (a
+ * scripted scenario) or the randomized simulation must detect it.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ interface Fault extends Plant {
   readonly finding: RegExp;
 }
 
-/** The run ends at the first seed that fails. */
+/** Runs the simulation with up to 2000 seeds, and stops at the first failure. */
 const SEEDS = ['seeds', '2000'] as const;
 
 const FAULTS: readonly Fault[] = [

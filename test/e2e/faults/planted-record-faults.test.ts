@@ -1,6 +1,6 @@
 /**
- * The fuzzer (test/e2e/fuzz) must find wrong records by itself: it gets no hint at the command or the rule. Each fault
- * needs thousands of commands, so these tests run only on request:
+ * Checks that the fuzzer (test/e2e/fuzz) finds planted faults in journal records without any hint about the command or
+ * rule involved. Each fault takes thousands of commands to find, so these tests run only on request:
  *
  *   npm run test:long -- plants
  */

@@ -1,4 +1,7 @@
-/** The fault runs of test/e2e/replication must fail if acknowledged writes are lost, or if the two servers differ. */
+/**
+ * Checks that the fault runs of test/e2e/replication fail if acknowledged writes are lost, or if master and replica
+ * differ.
+ */
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';

@@ -1,6 +1,6 @@
 /**
- * A retiring worker must not exit while a connection or a command is in flight. Plants delay both to make this
- * deterministic.
+ * Checks that a retiring worker does not exit while a connection or a forwarded command is in flight to it. Planted
+ * delays make both cases deterministic.
  */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -8,7 +8,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { infoNumber, untilRetired } from '../../support/worker-churn.ts';
 
-/** While the setting hz is 11, forwarded commands wait, and workers leave new connections untouched. */
+/** Uses the setting `hz` as a switch: while it is 11, workers postpone forwarded commands and new connections. */
 const HELD_BACK: Plant[] = [
   {
     file: 'src/engine/dispatch/waiting/waiting-commands.ts',
@@ -36,7 +36,8 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 /**
- * Retires worker 1 with a connection on its way, worker 2 with a forwarded command, and worker 3, which is asked last.
+ * Retires three workers: worker 1 with a connection in flight, worker 2 with a pending forwarded command, and the idle
+ * worker 3, which is asked to retire last.
  */
 async function retire(plants: Plant[]) {
   const skeinOptions = { workers: 1, shards: 1, 'cross-shard': 'ring', 'enable-debug-command': 'yes' };

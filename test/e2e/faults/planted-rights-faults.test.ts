@@ -6,7 +6,9 @@ import { revocationRace } from '../checkers/revocation-race.ts';
 
 const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 900);
 
-/** Commands hold their latches for long, so that others wait for them also where all threads share one core. */
+/**
+ * Makes commands hold their latches longer, so that other commands wait for a latch even if all threads share one core.
+ */
 const LONG_LATCHES: Plant = {
   file: 'src/engine/dispatch/executor.ts',
   text: 'return this.ctx.publish();',

@@ -70,7 +70,9 @@ const bank: Hunt = async (server, round) => {
   return statements.every(({ sum, min }) => sum === 5000 && min >= 0) ? null : 'money';
 };
 
-/** Searches for a violation by the fault that is planted, or by mere delays. */
+/**
+ * Searches for a violation on a server with `plants`. `expected` is false for a control run, which plants only delays.
+ */
 const search = (hunt: Hunt, plants: readonly Plant[], rounds: number, expected: boolean) =>
   firstViolation({ start: () => startPlanted(servers, plants), hunt, rounds, roundMs: ROUND_MS, expected });
 

@@ -42,8 +42,8 @@ const WATCHES_NOT_MARKED: Plant[] = [
   },
 ];
 /**
- * The delay is long enough for a machine whose threads share one core: with 60 µs none of 60 rounds found the fault
- * there.
+ * EXEC checks its watches before it acquires the latches. The delay must be long enough for a machine whose threads
+ * share one core: there, 60 rounds with a delay of 60 µs did not find the fault.
  */
 const WATCHES_READ_TOO_EARLY: Plant[] = [
   {
@@ -76,7 +76,9 @@ const bank: Hunt = async (server, round) => {
   return sums.every((sum) => sum === 5000) ? null : 'money';
 };
 
-/** Searches for a violation by the fault that is planted, or by mere delays. */
+/**
+ * Searches for a violation on a server with `plants`. `expected` is false for a control run, which plants only delays.
+ */
 const search = (hunt: Hunt, plants: readonly Plant[], rounds: number, expected: boolean) =>
   firstViolation({ start: () => startPlanted(servers, plants), hunt, rounds, roundMs: ROUND_MS, expected });
 

@@ -1,4 +1,7 @@
-/** Client libraries use Bloom filters through their own typed methods, and other servers get their records wrapped. */
+/**
+ * Tests Bloom filters through the typed methods of client libraries, and checks that replicas receive BF records inside
+ * the `skein:` wrapper.
+ */
 import { connect as connectSocket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { createClient } from 'redis-6';

@@ -16,7 +16,7 @@ import { SAMPLE } from './sample-feature.ts';
 interface Sample {
   /** Returns the command that adds element `n`. */
   add(key: string, n: number): Command;
-  /** Returns the command that shows the whole value. */
+  /** Returns the command that reads the whole value. */
   show(key: string): Command;
 }
 
@@ -59,14 +59,14 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
   tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
 };
 
-/** The sizes give the compact and the large encodings. All keys are in one slot. */
+/** Two keys per type: the sizes select the compact and the large encoding. All keys are in one slot. */
 const KEYS = Object.entries(SAMPLES).flatMap(([type, sample]) =>
   [3, 1000].map((size) => ({ type, size, sample, key: `{a}${type}:${size}` })),
 );
 const SLOT = 15495;
 const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_last_bgrewrite_status:ok)(?=.*aof_rewrites:1)/s;
 
-/** A script that needs a further shard always finds its latch busy, so it is undone and starts again. */
+/** A script that needs an additional shard always finds its latch busy, so the script is rolled back and restarted. */
 const BUSY_LATCHES: Plant = {
   file: 'src/engine/dispatch/atomic/atomic-batch.ts',
   text: 'tryLatchMore(shards: Int32Array, count: number): boolean {',
@@ -200,7 +200,7 @@ describe('a value stays the same through', () => {
       await client.must('COPY', key, `${key}:script`);
       await client.must('EVAL', script, 1, `${key}:script`, ...sample.add(`${key}:script`, size));
     }
-    // These have got the same element once, without a script.
+    // The `:copied` keys received the same element exactly once, without a script.
     expect(await digests(client, ':script')).toEqual(await digests(client, ':copied'));
   });
 

@@ -1,4 +1,4 @@
-/** The core runs without any feature, and with a feature that it does not know. */
+/** Checks that the core runs without any feature, and with a feature that is defined outside src. */
 import { afterEach, expect, test } from 'vitest';
 import { withFeature, withoutFeatures } from '../../support/feature-lists.ts';
 import { planted } from '../../support/planted-server.ts';

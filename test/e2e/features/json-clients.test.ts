@@ -1,4 +1,4 @@
-/** Client libraries use JSON through their own typed methods, and Redis's checker reads its files. */
+/** Tests JSON through the typed methods of client libraries, and checks that redis-check-rdb accepts the RDB file. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Redis } from '@upstash/redis';

@@ -1,6 +1,6 @@
 /**
- * A feature that lives outside src. It adds a type, two commands, an ACL category, a setting, a periodic task and a
- * section of INFO.
+ * A sample feature defined outside src. It adds a data type, two commands, an ACL category, a setting, a periodic task
+ * and an INFO section.
  */
 import { integer as integerSetting } from '../../../src/config/setting.ts';
 import type { CommandContext } from '../../../src/engine/api/command-context.ts';
@@ -32,7 +32,7 @@ const EVENT = keyEvents(EVENT_CLASS.generic, ['tally']);
 function tallyAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const number = longArgument(args, 2, reply);
   if (Number.isNaN(number) || !typedWrite(ctx, 1, TYPE_TALLY, reply)) return;
-  // A record must not fail because the setting has changed since.
+  // Skip the limit when replaying a record, which must not fail because the setting has changed since it was written.
   if (!ctx.isRecord && number > ctx.settings.number('tally-max-number'))
     return reply.error('ERR the number is above tally-max-number');
   const { ks, entry, db } = ctx;

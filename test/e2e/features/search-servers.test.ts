@@ -1,6 +1,6 @@
 /**
- * Indexes follow the data of real servers: through restarts, replicas and changes of leader, and while other clients
- * write.
+ * Checks on real servers that search indexes stay consistent with the data across restarts, replication, leader changes
+ * and concurrent writes.
  */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
@@ -24,7 +24,7 @@ import { RaftGroup } from '../raft/raft-group.ts';
 
 const SEED = seedOf('SEARCH_SEED');
 const ROUNDS = Number(process.env['SEARCH_SERVER_ROUNDS'] ?? 1);
-/** The short form leaves out the servers with one shard, except as replicas. */
+/** The default run of one round omits servers with one shard, except as replicas. */
 const SHARDS = ROUNDS === 1 ? [8] : [1, 8];
 const REDIS = referenceServer('redis-8.8');
 const random = new SeededChoice(SEED);
@@ -37,7 +37,8 @@ function untilShown(client: RespClient, pattern: RegExp): Promise<void> {
 }
 
 /**
- * Returns when the short expiry times of the changes have passed, so that the scan and the queries see the same data.
+ * Applies random changes, then waits until their short TTLs have expired, so that the scan and the queries see the same
+ * data.
  */
 async function change(client: RespClient, isJson: boolean): Promise<void> {
   const commands = Array.from({ length: 400 }, () => randomChange(random, isJson));
@@ -48,7 +49,7 @@ async function change(client: RespClient, isJson: boolean): Promise<void> {
 
 async function expectScan(client: RespClient, isJson: boolean): Promise<void> {
   const queries = Array.from({ length: 25 }, () => anyQuery(random));
-  // The scan comes last, because it removes what has expired.
+  // Scan the documents after the queries, because the scan deletes expired keys.
   const replies = await client.pipeline(queries.map(({ words }) => words));
   const documents = await readDocuments((...words) => client.call(...words), isJson);
   expect(documents.length).toBeGreaterThan(5);
@@ -60,7 +61,7 @@ async function evictSome(client: RespClient): Promise<void> {
   const numberIn = async (name: string): Promise<number> =>
     Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(String(await client.must('INFO', 'all')))![1]);
   const before = await numberIn('evicted_keys');
-  // Only these keys can be evicted, however much memory the server wants back.
+  // Give five keys a TTL. Under volatile-random only keys with a TTL are evicted, however low maxmemory is.
   const keys = ((await client.must('KEYS', 'd:*')) as string[]).slice(0, 5);
   await client.pipeline(keys.map((key) => ['EXPIRE', key, 100_000]));
   await client.must('CONFIG', 'SET', 'maxmemory-policy', 'volatile-random', 'maxmemory', 1);
@@ -69,7 +70,7 @@ async function evictSome(client: RespClient): Promise<void> {
     return (await numberIn('evicted_keys')) > before;
   });
   await client.must('CONFIG', 'SET', 'maxmemory', 0);
-  // A later WAIT covers this write, and so all evictions.
+  // WAIT covers only the client's own writes. This write follows all evictions, so a later WAIT covers them.
   await client.must('SET', 'other', 'x');
 }
 
@@ -85,7 +86,7 @@ test('kills, rewrites, reloads and replicas', async () => {
     expect(await client.must('FT._LIST')).toEqual(['i']);
     expect(await client.must('FT.SEARCH', 'alias', '@other:{x}', 'LIMIT', 0, 1)).toHaveLength(3);
   };
-  // The first commands of search are in a transaction, which must wait for their code.
+  // Send the first search commands inside a transaction, which must wait until the search code has been loaded.
   const first = await client.pipeline([['MULTI'], createIndex(true), ['FT.SEARCH', 'i', '*'], ['FLUSHALL'], ['EXEC']]);
   expect(first.at(-1)).toEqual(['OK', [0], 'OK']);
   await client.must(...createIndex(false));
@@ -136,7 +137,7 @@ test.each(SHARDS)('with %i shards: eviction, kills and full synchronizations', a
   const reader = await replica.connect();
   await client.must(...createIndex(isJson));
   for (let round = 0; round < ROUNDS; round++) {
-    // The replica's index has documents of its own, which the synchronization must remove.
+    // Give the future replica an index with its own documents, which the full sync must remove.
     await reader.call(...createIndex(isJson));
     await Promise.all([change(client, isJson), change(reader, isJson)]);
     await expectScan(reader, isJson);
@@ -187,7 +188,7 @@ test.each(SHARDS)('with %i shards: the snapshot and the log of a Raft group, and
     if (round % 4 !== 0) continue;
     await nodes[0].kill();
     nodes[0] = await group.restart(nodes[0]);
-    // The other member may still call itself the leader, just before it steps down.
+    // Wait for a committed write, because the other member may still report itself as leader just before it steps down.
     const restarted = await nodes[0].connect();
     await waitUntil('a committed write', async () => (await restarted.call('SET', 'other', 'x')) === 'OK');
   }
@@ -267,7 +268,7 @@ test('a replica keeps a temporary index, whose time begins anew at the promotion
 });
 
 test('a script that is undone leaves no trace in the index', async () => {
-  // A script that needs a further shard finds its latch busy, so it is undone and starts again.
+  // Plant a fault: a script that needs an additional shard finds its latch busy, so it is rolled back and restarted.
   const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
   const build = planted([
     { file: 'src/engine/dispatch/atomic/atomic-batch.ts', text, replacement: `${text} if (count > 0) return false;` },

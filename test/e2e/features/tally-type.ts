@@ -1,5 +1,5 @@
 /**
- * A sample type of values: a tally counts numbers and keeps their sum.
+ * A sample data type: a tally stores the count and the sum of the numbers added to it.
  *
  *   block (16 bytes):  | count: Float64 | sum: Float64 |
  */
@@ -82,6 +82,6 @@ export const TALLY: DataType = {
   skip: (_rdbType, from) => void from.skip(TALLY_BYTES),
   copy: () => 'block',
   digest: (digest, ks, h) => mixInto(digest, Buffer.from(talliesOf(ks).read(ks.structure(h)).join(' '))),
-  // The root is the only block, and the keyspace moves that.
+  // Nothing to do: the root is the only block, and the keyspace relocates the root itself.
   defragment: () => false,
 };

@@ -1,4 +1,7 @@
-/** Real workers build the graphs of a set and of an index side by side, while clients search and write. */
+/**
+ * Real workers build the HNSW graphs of a vector set and of a search index concurrently, while clients search and
+ * write.
+ */
 import { afterAll, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -45,7 +48,10 @@ async function isComplete(client: RespClient): Promise<boolean> {
   return ofSet === 0 && (await numberAfter(client, 'hnsw_backlog', 'FT.INFO', 'i')) === 0;
 }
 
-/** Others may write meanwhile, so a hit is a true one if exact searches find it before and afterwards. */
+/**
+ * Checks the recall of approximate searches. Other clients may write concurrently, so the ground truth consists of the
+ * hits that exact searches return both before and after the approximate search.
+ */
 async function expectRecall(client: RespClient): Promise<void> {
   const [found, truth]: string[][][] = [[], []];
   for (const blob of queries)

@@ -1,4 +1,7 @@
-/** Programs use vector sets through typed methods, with the rights, events and memory limit of any other type. */
+/**
+ * Tests vector sets through the typed methods of clients, and checks that ACL rules, keyspace events and maxmemory
+ * apply as for other types.
+ */
 import { fileURLToPath } from 'node:url';
 import { Redis } from '@upstash/redis';
 import { createClient } from 'redis-6';
@@ -52,7 +55,7 @@ test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp)
   expect(stdout).toBe('ok\n');
 });
 
-// With a thread of its own, the program's thread is attached to the server like any other thread.
+// With `ownThread`, the program's thread accesses the server as an attached thread.
 test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
   await using embedded = await createServer({ port: false, ownThread });
   const { db } = embedded;

@@ -4,9 +4,9 @@ import { afterAll, afterEach, beforeEach, expect, vi } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
 
 /**
- * Starts a server, and connects the version of node-redis that all these frameworks use. Each test begins without keys
- * and indexes. The frameworks catch many errors and go on, so a test fails if one is printed or if the server has
- * refused a query.
+ * Starts a server and connects the node-redis version that all these frameworks use. Each test starts without keys or
+ * indexes. The frameworks swallow many errors, so a test also fails if an error is printed, or if the server rejected
+ * or failed an FT.SEARCH or JSON command.
  */
 export async function frameworkServer() {
   const { createServer } = await builtLibrary();

@@ -21,7 +21,7 @@ afterAll(async () => {
 });
 
 describe("Keyv's own suite", () => {
-  // The suite has the types of another version of Vitest.
+  // The cast is needed because the suite is typed against another version of Vitest.
   for (const suite of [keyvTestSuite, keyvIteratorTests])
     suite(vitest as never, Keyv, () => new KeyvSkein(inMemory.db));
 });

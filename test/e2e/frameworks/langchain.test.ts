@@ -1,4 +1,4 @@
-/** Both vector stores of @langchain/redis, and its history of chats. */
+/** Tests both vector stores of @langchain/redis, and its chat message history. */
 import { Document } from '@langchain/core/documents';
 import {
   Custom,
@@ -18,7 +18,7 @@ import { frameworkServer } from './framework-server.ts';
 import { distanceOf, vectorOf, WordEmbeddings } from './word-embeddings.ts';
 
 const { server, client } = await frameworkServer();
-// The package has its own copy of node-redis, whose classes are other types to the compiler.
+// The cast is needed because the package uses its own copy of node-redis, whose class types are incompatible with ours.
 const redisClient = client as never;
 const embeddings = new WordEmbeddings();
 
@@ -129,7 +129,7 @@ describe('FluentRedisVectorStore', () => {
   ];
 
   test('each kind of filter finds its documents', async () => {
-    // The package warns that it would have guessed another schema.
+    // Silence the package's warning that the custom schema differs from the schema it would infer.
     vi.spyOn(console, 'warn').mockImplementation(() => {});
     const store = await FluentRedisVectorStore.fromDocuments(NOTES, embeddings, {
       redisClient,

@@ -1,4 +1,4 @@
-/** Graphs of LangGraph with the savers and the store of @langchain/langgraph-checkpoint-redis. */
+/** Tests LangGraph graphs with the checkpoint savers and the store of @langchain/langgraph-checkpoint-redis. */
 import { Annotation, type BaseCheckpointSaver, Command, interrupt, START, StateGraph } from '@langchain/langgraph';
 import { RedisSaver } from '@langchain/langgraph-checkpoint-redis';
 import { ShallowRedisSaver } from '@langchain/langgraph-checkpoint-redis/shallow';
@@ -13,7 +13,7 @@ const { server, client } = await frameworkServer();
 const State = Annotation.Root({ log: Annotation<string[]>({ reducer: (a, b) => [...a, ...b], default: () => [] }) });
 const thread = (id: string) => ({ configurable: { thread_id: id } });
 
-/** Writes a draft, waits for the answer of a person, and sends it. */
+/** Builds a graph that writes a draft, interrupts for a human review, and then sends the draft. */
 const graphWith = (checkpointer: BaseCheckpointSaver) =>
   new StateGraph(State)
     .addNode('draft', () => ({ log: ['draft'] }))
@@ -107,7 +107,7 @@ describe('RedisStore', () => {
     onTestFinished(() => store.close());
     for (const [key, text] of Object.entries(MEMORIES)) {
       await store.put(ADA, key, { text, length: text.length });
-      // The store orders its items by the clock.
+      // The store orders items by timestamp, so give each item a different millisecond.
       const storedMs = Date.now();
       await waitUntil('the next millisecond', () => Date.now() > storedMs);
     }

@@ -1,13 +1,14 @@
 /**
- * @neshca/cache-handler with its handler for Redis Stack, called as Next.js calls it. Next.js itself is not installed:
- * these parts do not import it, so package.json overrides that peer with a small package.
+ * Tests @neshca/cache-handler with its Redis Stack handler, called the way Next.js calls it. Next.js is not installed:
+ * the tested modules do not import it, so package.json overrides that peer dependency with a small package.
  */
 import { registerHooks } from 'node:module';
 import { CacheHandler } from '@neshca/cache-handler';
 import { expect, test } from 'vitest';
 import { frameworkServer } from './framework-server.ts';
 
-// The handler needs node-redis 4 as its peer, and this project has version 5 under that name.
+// Redirect the import of `redis` to `redis-4`: the handler needs node-redis 4, but `redis` is version 5 in this
+// project.
 const hooks = registerHooks({ resolve: (name, context, next) => next(name === 'redis' ? 'redis-4' : name, context) });
 const { default: createHandler } = await import('@neshca/cache-handler/redis-stack');
 hooks.deregister();
@@ -17,7 +18,7 @@ const newHandler = () => createHandler({ client: client as never, keyPrefix: 'ap
 CacheHandler.onCreation(() => ({ handlers: [newHandler()] }));
 const cache = new CacheHandler({ serverDistDir: import.meta.dirname });
 
-// The type of the options comes from Next.js.
+// The wrapper loosens the argument types, because the type of the options comes from Next.js.
 const set = (key: string, value: object, options: object) => cache.set(key, value, options);
 const fetched = (body: string) => ({ kind: 'FETCH', data: { body, headers: {}, status: 200 }, revalidate: 3600 });
 const page = (html: string, tags: string) => ({ kind: 'PAGE', html, headers: { 'x-next-cache-tags': tags } });
@@ -64,7 +65,7 @@ test('another process makes its own index, and finds the entries at once', async
 test('an entry expires', async () => {
   await set('/a', fetched('a'), { revalidate: 3600 });
   await server.clock.advance(3_600_000);
-  // The handler keeps a stale entry for half of its time again.
+  // The entry is stale now, but the handler keeps it for 1.5 times its `revalidate` period.
   expect(await cachedKeys()).toEqual(['app:/a']);
   await server.clock.advance(1_801_000);
   expect(await cache.get('/a')).toBeNull();

@@ -41,7 +41,7 @@ const ALBUMS: Record<string, Entity> = {
   c: { artist: 'Björk', title: 'Wild running water', year: 2001, genres: ['pop'], isLive: false },
 };
 
-/** Each query, with the ids that it finds. */
+/** Pairs of a query and the ids that it must find, one letter per id. */
 const QUERIES: [(search: Search) => Search, string][] = [
   [(all) => all, 'abc'],
   [(all) => all.where('artist').eq('mushroom head'), 'a'],

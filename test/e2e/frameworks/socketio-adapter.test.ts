@@ -34,7 +34,7 @@ type Adapter =
   | ReturnType<typeof createShardedAdapter>
   | ReturnType<typeof createStreamsAdapter>;
 
-/** These are all the ways to join the servers into one cluster. */
+/** Every adapter configuration that connects socket.io servers through Redis. */
 const ADAPTERS: { name: string; make: () => Promise<Adapter> }[] = [
   { name: 'PUBLISH over ioredis', make: async () => createAdapter(ioredis(), ioredis()) },
   { name: 'PUBLISH over node-redis', make: async () => createAdapter(await nodeRedis(), await nodeRedis()) },
@@ -79,8 +79,8 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
       const counts = await Promise.all(nodes.map((node) => node.of('/').adapter.serverCount()));
       return counts.every((count) => count === COUNT);
     });
-    // Until it has got a first entry, the streams adapter reads from `$`, and so misses what is added between two of
-    // its reads.
+    // Warm up the adapters. Until it has received its first entry, the streams adapter reads from `$`, and so misses
+    // entries that are added between two reads.
     const greeted = new Set<number>();
     for (const [i, client] of clients.entries())
       client.on('greeting', (from: number) => from !== Math.floor(i / 2) && greeted.add(i));
@@ -99,13 +99,14 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
     closers.push(() => client.disconnect());
   }
 
-  /** Returns the server-side socket of a client, from the node that has it. */
+  /** Returns the server-side socket of client `i`, from the node to which that client is connected. */
   const ownEnd = (i: number) => nodes[Math.floor(i / 2)].of('/').sockets.get(clients[i].id!)!;
 
   test('broadcasts, room messages and binary data reach the right clients once and in order', async () => {
     await startNodes();
     for (const i of [0, 3, 4]) await ownEnd(i).join('room');
-    // a server may join the room's channel a little later than the client joined the room
+    // Probe until delivery works: a server may subscribe to the room's channel shortly after its client joined the
+    // room.
     await waitUntil('the room', () => {
       nodes[1].to('room').emit('said', 'probe');
       return [0, 3, 4].every((i) => heard[i].includes('probe'));

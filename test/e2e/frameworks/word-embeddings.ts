@@ -1,9 +1,9 @@
-/** An embedding without a model, and the distances that a search must report for it. */
+/** A bag-of-words embedding that needs no model, and the reference distances that a search must report for it. */
 import { Embeddings } from '@langchain/core/embeddings';
 
 export const DIMENSIONS = 64;
 
-/** Counts the words of a text in buckets, so texts with common words are near each other. */
+/** Hashes the words of a text into buckets and counts them, so texts that share words have nearby vectors. */
 export function vectorOf(text: string): number[] {
   const vector = new Array<number>(DIMENSIONS).fill(0);
   for (const word of text.toLowerCase().match(/\w+/g) ?? [])

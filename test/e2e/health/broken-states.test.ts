@@ -1,7 +1,8 @@
 /**
- * Each broken state turns /readyz, the dashboard and an alert rule red, and back.
+ * Checks that each failure state shows in /readyz, on the dashboard and in an alert rule, and clears after recovery.
+ * This command, run as root, also tests the states of a Raft group:
  *
- *   npm run test:long -- broken-states        also those of a Raft group, as root
+ *   npm run test:long -- broken-states
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -112,7 +113,10 @@ describeWith([CHROMIUM, PROMTOOL], 'broken states', () => {
   describe('of a Raft group', statesOfGroup);
 });
 
-/** The members share one disk. The tests watch the last member, and leave the group whole. */
+/**
+ * Defines the tests of a Raft group whose members share one disk. Each test observes the last member, and restores the
+ * group afterwards.
+ */
 function statesOfGroup(): void {
   const group = new RaftGroup();
   const { nodes } = group;
@@ -182,7 +186,7 @@ function statesOfGroup(): void {
       await announce(wrongPort);
       await group.until('the port', async () => String(await ask(nodes[0], 'INFO', 'raft')).includes(`=${wrongPort},`));
       await nodes[2].kill();
-      // The leader drops only whole files of its log.
+      // Write several megabytes, because the leader compacts its log only by deleting whole files.
       for (let i = 0; i < 3; i++) await write(Buffer.alloc(1 << 20));
       const written = Number((await raftInfo(nodes[0]))['raft_commit_index']);
       await ask(nodes[0], 'BGREWRITEAOF');

@@ -1,4 +1,4 @@
-/** No crowd of clients fails a check of liveness. */
+/** Checks that liveness probes succeed however many clients are connected. */
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
@@ -14,7 +14,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** Starts a server whose only client has the only place. */
+/** Starts a server that is at its limit: maxclients is 1, and one client is connected. */
 async function startFull(isTls: boolean) {
   const [tls, httpPort] = [await tlsOptions(), await freePort()];
   const skeinOptions = { workers: 1, shards: 1, 'http-port': httpPort, 'http-tls': isTls ? 'yes' : 'no' };

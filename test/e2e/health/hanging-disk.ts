@@ -1,14 +1,19 @@
-/** Makes a server's writes or syncs hang until the test lets them go on. */
+/** Makes a server's writes or syncs hang until the test resumes them. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 
-/** `journal-sync` is an fdatasync of the journal thread only; `write` is a write at a position. */
+/**
+ * The calls that can hang. `journal-sync` is an fdatasync on the journal thread only; `write` is a positional write.
+ */
 const CALLS = ['sync', 'journal-sync', 'write'] as const;
 
-/** Every thread of the server loads this script. A call hangs while a file with its name is beside the script. */
+/**
+ * Every server thread preloads this script. A call hangs while a file named after the call exists in the script's
+ * directory.
+ */
 const PRELOAD = `
 const fs = require('node:fs');
 const { threadName } = require('node:worker_threads');
@@ -34,7 +39,7 @@ fs.writeSync = (...args) => {
   return writeSync(...args);
 };`;
 
-/** Create it inside a test, and start the server with the options in `start`. */
+/** Must be created inside a test. Start the server with the options in `start`. */
 export class HangingDisk {
   private readonly directory = mkdtempSync(join(tmpdir(), 'skein-hanging-'));
   private readonly script = join(this.directory, 'preload.cjs');

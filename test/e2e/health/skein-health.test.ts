@@ -1,4 +1,4 @@
-/** `skein health` as a probe uses it. */
+/** Tests `skein health` as it is used by liveness and readiness probes. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -29,7 +29,10 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Returns the exit status and the output. A later --timeout replaces the long one that suits a busy machine. */
+/**
+ * Runs `skein health`, and returns its exit status and output. The default timeout is long, for loaded machines; a
+ * --timeout in `args` overrides it.
+ */
 async function health(args: (string | number)[], password = ''): Promise<string> {
   const words = [MAIN, 'health', '--timeout', '60', ...args.map(String)];
   const { code, stdout, stderr } = await run(process.execPath, words, '', { REDISCLI_AUTH: password });

@@ -1,4 +1,7 @@
-/** What clients and operators see while the disk hangs. broken-states.test.ts has the dashboard and the alert. */
+/**
+ * Tests what clients and operators observe while the disk hangs. broken-states.test.ts covers the dashboard and the
+ * alert.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -107,7 +110,8 @@ test('a wait for the Raft log is reported', async () => {
 
 test('a rewrite blocks neither new connections nor commands while fsync hangs', async () => {
   const { server, client, disk } = await start({});
-  // Only the journal's own sync hangs at first, so the rewrite gets as far as the switch of files.
+  // In the first round only the journal thread's sync hangs, so the rewrite proceeds to the point where it switches
+  // files.
   for (const call of ['journal-sync', 'sync'] as const) {
     disk.hang(call);
     await client.must('SET', 'k', '1');

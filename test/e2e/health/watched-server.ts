@@ -1,5 +1,6 @@
 /**
- * All that an operator sees of one server's health: /readyz, the dashboard, and the alert rules on its real metrics.
+ * Helpers that check a server's health as an operator sees it: /readyz, the dashboard, and the alert rules evaluated on
+ * real metrics.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,11 +12,11 @@ import { PROJECT_DIRECTORY, referenceProgram } from '../../support/server-comman
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 
 export const PROMTOOL = referenceProgram('deploy-tools', 'promtool') ?? 'promtool';
-/** Each scrape counts for this long, which is more than any rule waits. */
+/** The simulated duration of each scrape. It exceeds the `for` duration of every alert rule. */
 const MINUTES = 20;
 const POLL_MS = 50;
 
-/** The value of each series, by its name with labels. */
+/** Maps each series (metric name and labels) to its value. */
 export type Scrape = ReadonlyMap<string, string>;
 
 /** Waits until a scrape of the server at `address` satisfies `condition`, and returns it. */
@@ -30,7 +31,10 @@ export async function scrapeWhen(address: string, what: string, condition: (scra
   return scrape;
 }
 
-/** Returns the status, a line break and the body. A server that is restarting gives the error instead. */
+/**
+ * Returns the HTTP status, a newline and the body. If the request fails, as during a restart, returns the error
+ * message.
+ */
 function ask(address: string, path: string): Promise<string> {
   return fetch(new URL(path, address))
     .then(async (answer) => `${answer.status}\n${await answer.text()}`)
@@ -38,8 +42,8 @@ function ask(address: string, path: string): Promise<string> {
 }
 
 /**
- * Waits until /readyz, the banner and the metrics all name `reason`, or all say that the server is ready. Returns those
- * metrics.
+ * Waits until /readyz, the dashboard banner and the metrics all report `reason`, or all report readiness if `reason` is
+ * null. Returns the matching scrape.
  */
 export async function untilHealth(page: Page, reason: string | null): Promise<Scrape> {
   const wanted = reason === null ? /^200\n/ : new RegExp(`^503\n(.*\n)*${reason}: `);
@@ -62,9 +66,7 @@ export function reasonsIn(scrape: Scrape): string[] {
   });
 }
 
-/**
- * Gives promtool all series of three scrapes, one after the other. `alert` must fire during the second, and only then.
- */
+/** Replays three consecutive scrapes through `promtool test rules`. `alert` must fire during the second scrape only. */
 export async function expectAlert(alert: string, ...scrapes: [before: Scrape, broken: Scrape, after: Scrape]) {
   const held = (value?: string) => (value === undefined ? `stale _x${MINUTES - 1}` : `${value}x${MINUTES - 1}`);
   const series = [...new Set(scrapes.flatMap((scrape) => [...scrape.keys()]))];

@@ -46,7 +46,7 @@ describe('with passwords', () => {
     const { status, text, headers: got } = await server.ask('/get/public:a', { headers });
     expect(status).toBe(401);
     expect(text).toContain(error);
-    // A browser would open its own login dialog for Basic.
+    // The challenge must not be Basic, for which a browser would open its own login dialog.
     expect(got['www-authenticate']).toBe('Bearer');
   });
 

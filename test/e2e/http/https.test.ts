@@ -13,7 +13,7 @@ afterEach(() => servers.removeAll());
 
 const TLS = { workers: 1, 'http-tls': 'yes', 'tls-cert-file': FILES.server.cert, 'tls-key-file': FILES.server.key };
 
-/** Returns the name in the server's certificate, and the body. */
+/** Sends a GET request, and returns the common name of the server's certificate followed by the response body. */
 function get({ port }: HttpServer, path: string, { cert, key }: { cert?: string; key?: string } = {}): Promise<string> {
   const options = { host: '127.0.0.1', port, path, headers: TOKEN, agent: false, ca: AUTHORITY.cert, cert, key };
   return new Promise((resolve, reject) => {
@@ -30,7 +30,8 @@ test('serves only TLS, needs no authority, and takes new certificates', async ()
   const client = await server.process.connect();
   expect(await get(server, '/readyz')).toBe('server ok\n');
   expect(await get(server, '/set/a/1')).toBe('server {"result":"OK"}');
-  // More connections than maxclients fail their handshakes, so each must have been counted as ended.
+  // Fail more handshakes than maxclients allows. Later requests succeed only if each failed connection was counted as
+  // closed.
   for (let i = 0; i < 6; i++) await expect(server.ask('/readyz')).rejects.toThrow();
   await client.must('CONFIG', 'SET', 'tls-cert-file', FILES.rsa.cert, 'tls-key-file', FILES.rsa.key);
   for (let i = 0; i < 6; i++)

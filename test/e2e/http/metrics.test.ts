@@ -1,4 +1,4 @@
-/** Metrics for Prometheus, and the checks for load balancers. */
+/** Tests the Prometheus metrics and the health endpoints for load balancers. */
 import { spawn } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { isInstalled, SKEIN } from '../../support/server-command.ts';
@@ -128,8 +128,8 @@ test('metrics show the time that commands lose behind a slow script, and that of
 });
 
 /**
- * These metrics describe the exporter itself, or features that Skein does not have. Debian's exporter also misreads
- * INFO keysizes.
+ * Metrics excluded from the comparison: they describe the exporter itself or features that Skein lacks, or come from
+ * INFO keysizes, which Debian's exporter misparses.
  */
 const OF_EXPORTER = /^redis_(db\d+_distrib_|exporter_|target_|last_key_groups_|db_keys_cached|config_io_threads)/;
 

@@ -1,4 +1,4 @@
-/** Commands over HTTP, in the forms of Upstash's REST interface. */
+/** Tests commands over HTTP, in the request formats of Upstash's REST API. */
 import { Agent } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitUntil } from '../../support/wait-until.ts';

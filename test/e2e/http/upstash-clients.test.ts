@@ -62,7 +62,7 @@ test('search and aggregation, with a cursor that later requests read', async () 
   expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2, ['city', 'Rome', 'sum', 45]], id]);
   expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2], 0]);
 
-  // Upstash's client sends only text, so a vector needs a request of one's own.
+  // Upstash's client sends only strings, so the binary vector needs a raw HTTP request.
   const base64 = Buffer.from(Float32Array.of(0, 2).buffer).toString('base64');
   const body = ['FT.SEARCH', 'shoes', '*=>[KNN 1 @look $v]', 'NOCONTENT', 'PARAMS', 2, 'v', { base64 }, 'DIALECT', 2];
   const nearest = await server.ask('/', { headers: { Authorization: 'Bearer secret' }, body });

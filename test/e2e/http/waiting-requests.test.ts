@@ -68,7 +68,7 @@ test('a small heap survives many unauthenticated clients that pipeline requests 
   const next = (socket: net.Socket, event: string) => new Promise((resolve) => socket.once(event, resolve));
   for (const socket of sockets) socket.write('GET /healthz HTTP/1.1\r\nHost:a\r\n\r\n');
   await Promise.all(sockets.map((socket) => next(socket, 'data')));
-  // The server finds all sockets readable in one turn of its event loop.
+  // Stop the server while writing, so that it finds all sockets readable in a single event loop turn.
   server.process.signal('SIGSTOP');
   for (const socket of sockets) socket.write(requests);
   server.process.signal('SIGCONT');
@@ -79,7 +79,7 @@ test('at the limit of unauthenticated connections, the oldest is closed and auth
   const open = async (request: string): Promise<net.Socket> => {
     const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
     socket.write(request);
-    // Connections that come together can push each other out before their first response.
+    // Also accept 'close': connections that arrive together can evict each other before their first response.
     await new Promise((resolve) => socket.once('data', resolve).once('close', resolve));
     return socket;
   };

@@ -1,4 +1,7 @@
-/** The keys of a cluster node: in an open slot, after a failed MIGRATE, and in a lost slot. */
+/**
+ * Tests what happens to a cluster node's keys in a migrating slot, after a failed MIGRATE, and in a slot that the node
+ * has lost.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -31,7 +34,7 @@ afterAll(() => servers.removeAll());
 
 const errorWith = (start: string) => ({ message: expect.stringMatching(`^${start}`) });
 
-/** Returns when a key of a new slot is in transit. */
+/** Starts MIGRATE for a key in a fresh slot, and resolves once the proxy is withholding that key's RESTORE. */
 async function beginMove(target: ClusterNode, timeoutMs: number, ...setOptions: (string | number)[]) {
   const line = await HeldLine.to(target.port);
   const mover = await source.server.connect();

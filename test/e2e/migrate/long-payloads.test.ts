@@ -10,7 +10,7 @@ import { fill, KINDS } from './large-keys.ts';
 
 const OTHER_WRITES = ['RPUSH l a', 'SADD s 1', 'ZADD z 1 a', 'HSET h a b', 'XADD x * a b', 'DEL l s z h x'];
 
-/** This string has about 400 KB, which DUMP compresses to a quarter. */
+/** A string of about 400 KB, which DUMP compresses to a quarter of its size. */
 const PACKED = Array.from({ length: 20_000 }, (_, i) => `the number ${i * 7919}`).join();
 const VALUES = [
   ...KINDS.map((kind) => [kind, fill(kind, 'k', kind === 'string' ? 20_000 : 4000)] as const),

@@ -54,7 +54,7 @@ async function connect(): Promise<RespClient> {
   return client;
 }
 
-/** Returns when the list `k` is in transit. */
+/** Starts MIGRATE for the list `k`, and resolves once the proxy is withholding its RESTORE. */
 async function beginMove() {
   const line = await HeldLine.to(target.port);
   onTestFinished(() => line.close());
@@ -65,7 +65,7 @@ async function beginMove() {
   return { line, mover, moved };
 }
 
-/** Returns when the server has started to process the last command. */
+/** Pipelines the commands on a new connection, and resolves once the server has started to process the last command. */
 async function sendAll(commands: Command[]): Promise<{ replies: Promise<Reply[]> }> {
   const client = await connect();
   const id = String(await client.must('CLIENT', 'ID'));
@@ -104,7 +104,8 @@ test('replies and results match Redis', async () => {
       await there.pipeline([['FLUSHALL'], ['SET', 'busy', 'theirs']]);
       await client.must('MSET', 'a', 1, 'b', 2, 'busy', 3);
       const reply = await client.call('MIGRATE', ...words);
-      // After a failed SELECT, Redis restores into the database that the link had selected before.
+      // Do not compare the target's keys after a failed SELECT: Redis then restores into the database that the
+      // connection had selected before.
       const arrived = words[3] === 99 ? null : await there.must('MGET', 'a', 'b', 'busy');
       seen.push([reply, await client.must('MGET', 'a', 'b', 'busy'), arrived]);
     }
@@ -285,7 +286,7 @@ test('the deletion reaches watches, replicas and the journal', async () => {
   expect(await here.must('KEYS', '*')).toEqual(['stays']);
 });
 
-/** Returns when `replica` has the data of `master`. */
+/** Makes `replica` replicate `master`, and waits until the sync has completed. */
 async function follow(replica: RespClient, master: ServerProcess): Promise<void> {
   await replica.must('REPLICAOF', HOST, master.port);
   await waitUntil('the sync', async () => String(await replica.must('INFO')).includes('master_link_status:up'));

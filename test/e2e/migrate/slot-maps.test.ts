@@ -1,6 +1,6 @@
 /**
- * A data set keeps its slot-to-shard map with and without cluster mode. A cluster node wrote format-2; never regenerate
- * it.
+ * Checks that a data set keeps its slot-to-shard map with and without cluster mode. The fixture directory format-2 was
+ * written by a cluster node; never regenerate it.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** What `skein migrate` reports, refuses and keeps secret. */
+/** Tests the safety checks of `skein migrate`: what it reports, when it aborts, and that it never prints passwords. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -59,7 +59,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
       'Nothing was changed.',
     ])
       expect(text.replace(/\n +/g, ' ')).toContain(part);
-    // The only module of this Redis is that of vector sets, which is built in.
+    // This Redis loads only the vector sets module, which Skein has built in, so no module warning is expected.
     expect(text).not.toContain('modules are not built');
     expect(await atOwn.must('KEYS', '*')).toEqual(['mine']);
     expect(await atRedis.must('INFO', 'stats')).toContain('sync_full:0');
@@ -116,7 +116,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect((await moveIn(asUser('cloud'), '--check')).text).toMatch(
       /scan, because the source forbids PSYNC[\s\S]*Add --no-pause/,
     );
-    // Only the hand-over sends EXISTS.
+    // Inject a write during the handover, which is the only phase that sends EXISTS.
     const port = await relayTo(redis, 'EXISTS', () => atRedis.must('INCR', 'a'));
     const disturbed = await moveIn(asUser('cloud', port), '--hand-over', '--no-pause');
     expect([disturbed.code, disturbed.text]).toEqual([1, expect.stringContaining('The source has taken writes')]);

@@ -1,5 +1,5 @@
 /**
- * The servers and the data of the tests that move in and out, and a judge of equal data that shares no code with
+ * Servers and data for the tests that migrate into and out of Skein, and a data comparison that shares no code with
  * `skein migrate`.
  */
 import { once } from 'node:events';
@@ -53,13 +53,16 @@ end`;
 
 export const urlOf = ({ port }: ServerProcess): string => `redis://127.0.0.1:${port}`;
 
-/** Runs a program of Skein, such as `migrate`. Its output is in `text`. */
+/** Runs a `skein` subcommand, such as `migrate`. `text` is its stdout followed by its stderr. */
 export async function skein(...args: string[]): Promise<{ code: number | null; text: string }> {
   const { code, stdout, stderr } = await run(SKEIN.program, [...SKEIN.args, ...args]);
   return { code, text: stdout + stderr };
 }
 
-/** Returns a port that leads to the server. Bytes that contain `word` are passed on only after `interfere`. */
+/**
+ * Starts a proxy to the server and returns the proxy's port. Before forwarding client data that contains `word`, the
+ * proxy awaits `interfere`.
+ */
 export async function relayTo(
   { port }: ServerProcess,
   word: string,
@@ -95,8 +98,9 @@ export async function fillForMove(server: ServerProcess, keys: number, hasFieldE
 }
 
 /**
- * Sums up the keys in KEYS with their values, expiry times, groups and pending entries. DEBUG DIGEST lacks the last
- * three, and differs between the servers for scores and for fields that expire.
+ * Computes an order-independent checksum of the keys in KEYS, covering values, expiry times, consumer groups and
+ * pending entries. DEBUG DIGEST omits the last three, and differs between the servers for scores and for hash fields
+ * with an expiry time.
  */
 const SUM_OF_KEYS = `local function hash(text) return tonumber(redis.sha1hex(text):sub(1, 8), 16) end
 local function flat(value)
@@ -131,8 +135,8 @@ end
 return sum`;
 
 /**
- * Returns the functions, and the number and the sum of the keys in each database that the tests use. No client may
- * write meanwhile.
+ * Returns the function libraries, and the key count and checksum of each database that the tests use. No client may
+ * write during the call.
  */
 export async function stateOf(server: ServerProcess, hasFieldExpiry: boolean): Promise<unknown[]> {
   const client = await server.connect();

@@ -1,4 +1,7 @@
-/** Runs the commands of docs/guide/moving.md verbatim, and checks what the page promises about the way back. */
+/**
+ * Runs the commands of docs/guide/moving.md verbatim, and checks what the page promises about migrating back to Redis
+ * or Valkey.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -76,7 +79,7 @@ async function expectFence(directory: string): Promise<void> {
 
 function contentsOf(directory: string): string[] {
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name));
-  // The next owner of a directory removes the locks of a killed one.
+  // Ignore lock files (.claim): the next owner of a directory removes those left by a killed process.
   return paths
     .filter((path) => !path.endsWith('.claim'))
     .map((path) => `${path} ${statSync(path).isFile() ? readFileSync(path, 'latin1') : ''}`);

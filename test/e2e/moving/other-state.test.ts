@@ -1,4 +1,7 @@
-/** What is not a key moves and is compared, or it is an obstacle. */
+/**
+ * Checks that `skein migrate` either copies and compares state other than keys (functions, indexes, aliases, users), or
+ * reports it as an obstacle.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -15,14 +18,17 @@ afterEach(() => Promise.all([servers.removeAll(), group.removeAll()]));
 const startSkein = () => servers.start({ command: SKEIN, options: { workers: 1, shards: 2 } });
 const must = async (server: ServerProcess, line: string) => (await server.connect()).must(...line.split(' '));
 
-/** Runs `skein migrate --hand-over`. The sentences of its output are not wrapped. */
+/** Runs `skein migrate --hand-over`, and returns its exit code and its output with wrapped lines joined. */
 async function handOver(from: ServerProcess | number, to: ServerProcess, ...args: string[]) {
   const url = typeof from === 'number' ? `redis://127.0.0.1:${from}` : urlOf(from);
   const { code, text } = await skein('migrate', '--from', url, '--to', urlOf(to), '--hand-over', ...args);
   return { code, text: text.replace(/\n +/g, ' ') };
 }
 
-/** Returns a port that leads to the source. The commands run just before the hand-over pauses it for 10 s. */
+/**
+ * Returns the port of a proxy to the source. The proxy runs `lines` on the source just before the handover pauses the
+ * source for 10 s.
+ */
 function withLateCommands(source: ServerProcess, lines: string[]): Promise<number> {
   return relayTo(source, 'PAUSE\r\n$5\r\n10000', async () => {
     for (const line of lines.splice(0)) await must(source, line);

@@ -1,4 +1,7 @@
-/** `skein migrate` brings what the modules of Redis hold: indexes, by what FT.INFO says, and vector sets. */
+/**
+ * Checks that `skein migrate` copies the data of Redis's modules: search indexes, reconstructed from FT.INFO, and
+ * vector sets.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -37,8 +40,9 @@ const SHOES_CODE =
 const AREAS = infoOf('areas', ['key_type', 'HASH', 'prefixes', ['']], ['identifier a attribute a type GEOSHAPE']);
 
 /**
- * Returns a port at which this Redis seems to have the search module, with these replies to FT.INFO. A script gives
- * them, so they keep their place among the other replies.
+ * Returns the port of a proxy that makes this Redis appear to have the search module, with `infos` as the FT.INFO
+ * replies. The proxy replaces search commands with a script that returns the canned reply, which keeps all replies in
+ * order.
  */
 async function withIndexes({ port }: ServerProcess, infos: Record<string, unknown[]>): Promise<number> {
   const answering = (reply: unknown) => ['EVAL_RO', 'return cjson.decode(ARGV[1])', 0, JSON.stringify(reply)];
@@ -152,7 +156,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
     const port = await relayTo(redis, 'PAUSE\r\n$5\r\n10000', async () => {
       if ((await atRedis.must('VCARD', 'changing')) !== 1) return;
       await add('changing', 'b', 2);
-      // Redis 8.8.0 does not send this to its replicas.
+      // Redis 8.8.0 does not replicate this update of an existing element.
       await add('changing', 'a', -3);
     });
     expect(await handOver(port, '--method', method)).toEqual({ code: 0, text: expect.stringContaining('Handed over') });

@@ -1,7 +1,7 @@
 /**
- * `skein migrate` into Skein and back, while a client writes. Each move is killed and repeated. Then the target must
- * have every acknowledged write, and the same data as the source. MIGRATE_KEYS chooses the long form: that many keys,
- * all peers, and a kill during the pause.
+ * Runs `skein migrate` into Skein and back while a client writes. Each migration is killed and restarted. The target
+ * must then contain every acknowledged write and the same data as the source. Setting MIGRATE_KEYS selects the long
+ * run: that many keys, all peers, and an additional kill while the source is paused.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,7 +21,7 @@ const servers = new ServerGroup();
 const group = new RaftGroup();
 afterEach(() => Promise.all([servers.removeAll(), group.removeAll()]));
 
-/** Runs `skein migrate` to its end, or kills it when `isTime` says so. */
+/** Runs `skein migrate` until it exits, or kills it as soon as `isTime` returns true for the output so far. */
 async function migrate(args: string[], isTime: (text: string) => boolean | Promise<boolean> = () => false) {
   const child = spawn(SKEIN.program, [...SKEIN.args, 'migrate', ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
   const closed = once(child, 'close');
@@ -39,7 +39,7 @@ async function migrate(args: string[], isTime: (text: string) => boolean | Promi
 interface Move {
   readonly source: ServerProcess;
   readonly target: ServerProcess;
-  /** The servers that the command names. In a Raft group they are followers. */
+  /** The URLs for --from and --to. For a Raft group, the URL is that of a follower. */
   readonly urls: [string, string];
   readonly method: 'replica' | 'scan';
   readonly hasFieldExpiry: boolean;
@@ -71,7 +71,7 @@ async function killAndRepeat({ source, target, urls: [from, to], method, hasFiel
   if (IS_LONG) console.log(text);
   const [original, copy] = await Promise.all([source, target].map((server) => stateOf(server, hasFieldExpiry)));
   expect(copy).toEqual(original);
-  // The writer's next transaction still waits at the source.
+  // The counts match exactly, because the writer's next transaction is still blocked on the paused source.
   expect(await ask(target, 'GET', 'hot:count')).toBe(String(writer.acknowledged));
   expect(await ask(source, 'DBSIZE')).toBeGreaterThan(KEYS - writer.acknowledged);
   expect(await ask(target, 'SET', 'written at the target', to)).toBe('OK');
@@ -117,7 +117,7 @@ describeWith(PEER_PROGRAMS, 'skein migrate', () => {
   test.each(IS_LONG ? PEERS : [VALKEY])('by SCAN out of a Raft group to $name', async ({ command, hasFieldExpiry }) => {
     const [peer, { leader, followerUrl }] = await Promise.all([servers.start({ command }), startGroup()]);
     await fillForMove(leader, KEYS, hasFieldExpiry);
-    // An earlier move leaves its source like this.
+    // Put the target in the state in which an earlier migration leaves its source: with old data and paused writes.
     await ask(peer, 'SET', 'old', 1);
     await ask(peer, 'CLIENT', 'PAUSE', RUN_MS, 'WRITE');
     await killAndRepeat({

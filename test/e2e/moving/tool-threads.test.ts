@@ -1,4 +1,4 @@
-/** `skein check` and `skein migrate` find on several threads what they find on one. */
+/** Checks that `skein check` and `skein migrate` give the same results with a thread pool as on a single thread. */
 import { cpSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -20,13 +20,13 @@ const withThreads = (threads: number): Plant => ({
   text: 'maxThreads = threadLimit();',
   replacement: `maxThreads = ${threads};`,
 });
-/** Prints a mark for each task that another thread has run. */
+/** Prints "~" to stderr for each task that runs in the thread pool. */
 const MARKED: Plant = {
   file: POOL,
   text: 'return this.pool.run(task);',
   replacement: "return this.pool.run(task).finally(() => process.stderr.write('~'));",
 };
-/** Lets the small journals of a test be worth threads. */
+/** Raises the estimated cost of AOF files, so that even the small files of a test are checked in the thread pool. */
 const COSTLY_JOURNALS: Plant = {
   file: 'src/tools/check/check-command.ts',
   text: 'JOURNAL_BYTE_COST = 1 / 32;',
@@ -35,7 +35,10 @@ const COSTLY_JOURNALS: Plant = {
 const marks = (text: string): number => text.split('~').length - 1;
 
 describe('skein check', () => {
-  /** Leaves three shards: a damaged one, a valid one and a torn one. Returns them, an RDB file and its damaged copy. */
+  /**
+   * Creates an AOF directory with three shards: one damaged, one valid and one with a torn write. Returns the paths of
+   * that directory, of an RDB file and of a damaged copy of the RDB file.
+   */
   async function damagedFiles(): Promise<string[]> {
     const options = { appendonly: 'yes', rdbcompression: 'no' };
     const server = await servers.start({ command: SKEIN, options, skeinOptions: { workers: 1, shards: 3 } });
@@ -63,7 +66,7 @@ describe('skein check', () => {
     const onlyRdbFiles = await skeinCheck(paths, '', planted([withThreads(3), MARKED]));
     expect(marks(onlyRdbFiles.text)).toBe(2);
     expect({ ...shared, text: shared.text.replaceAll('~', '') }).toEqual(alone);
-    // The bundle has to find the code of its threads, too.
+    // Also check that the bundled build can locate the entry file of its threads.
     if (availableParallelism() > 1) expect(await skeinCheck(paths)).toEqual(alone);
   });
 
@@ -85,7 +88,7 @@ test('skein migrate finds the one field that differs among hashes whose bytes al
   const start = () => servers.start({ command: SKEIN, skeinOptions: { workers: 1 } });
   const [source, target] = [await start(), await start()];
   const [atSource, atTarget] = [await source.connect(), await target.connect()];
-  // Each server keeps the fields of a large hash in an order of its own.
+  // Each server stores the fields of a large hash in a different order, so the DUMP payloads differ.
   const fields = Array.from({ length: 2000 }, (_, n) => [`field ${n}`, `value ${n}`]).flat();
   await atSource.pipeline(Array.from({ length: 40 }, (_, n) => ['HSET', `h${n}`, 'own', n, ...fields]));
   let isChanged = false;

@@ -1,4 +1,6 @@
-/** `skein migrate` from a stand-in for a future Redis: a proxy that changes the RDB version and the encodings. */
+/**
+ * Tests `skein migrate` from a simulated future Redis: a proxy that rewrites the RDB version and the value encodings.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -18,7 +20,7 @@ const HASH_FORMS = [4, 16, 24, 25];
 const SNAPSHOT = joined(Buffer.from(`REDIS00${VERSION}`), 'f0 ff', Buffer.alloc(8));
 const UNKNOWN_FORM = joined('3c 00');
 
-/** Takes the type and value of a DUMP payload, and returns what the stand-in sends instead. */
+/** Maps the body of a DUMP payload (type byte and value) to the body that the proxy sends instead. */
 type Encoder = (body: Buffer) => Buffer;
 
 function rewritten(reply: Buffer, encode: Encoder): Buffer {
@@ -28,7 +30,7 @@ function rewritten(reply: Buffer, encode: Encoder): Buffer {
   return joined(Buffer.from(`$${sent.length}\r\n`), sent, '0d0a');
 }
 
-/** Returns the URL of a proxy before `redis`. */
+/** Starts the rewriting proxy in front of `redis`, and returns its URL. */
 async function standIn(redis: ServerProcess, encode: Encoder): Promise<string> {
   const proxy = net.createServer((client) => {
     const server = net.connect(redis.port, '127.0.0.1').on('error', () => {});

@@ -1,6 +1,6 @@
 /**
- * Tests members that cannot apply a log entry: the leader repairs them, or the operator creates a new group. The
- * simulation covers the races.
+ * Tests members that cannot apply a log entry: either the leader repairs them, or the operator creates a new group. The
+ * Raft simulation covers the race conditions.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
@@ -16,7 +16,7 @@ afterEach(() => group.removeAll());
 const REASON = 'LSET "list" in database 0: ERR no such key';
 const WAY_OUT = 'skein check --replay --fix';
 
-/** The first node leads, and has the planted fault. */
+/** Starts three members. The first node is the leader and runs with the planted fault: it does not record LPUSH. */
 async function startGroup(options: Options): Promise<{ nodes: ServerProcess[]; httpPort: number }> {
   const all = { 'raft-wait': 60_000, save: [3600, 1], ...options };
   const httpPort = await freePort();
@@ -27,7 +27,7 @@ async function startGroup(options: Options): Promise<{ nodes: ServerProcess[]; h
   return { nodes: [first, ...others], httpPort };
 }
 
-/** The bad record is in the middle of a transaction. */
+/** Writes a log entry that followers cannot apply. The failing record, an LSET, is in the middle of a transaction. */
 async function writeBadEntry(leader: ServerProcess): Promise<void> {
   const client = await leader.connect();
   await client.must('LPUSH', 'list', 'x');
@@ -58,7 +58,10 @@ function untilSameData(): Promise<void> {
   });
 }
 
-/** Keeps a member from saving snapshots by creating directories at the paths of its next snapshot files. */
+/**
+ * Prevents a member from saving snapshots by creating directories at the paths of its next snapshot files. Returns a
+ * function that removes the directories.
+ */
 function blockSnapshots(node: ServerProcess): () => void {
   const paths = Array.from({ length: 300 }, (_, i) => `${node.directory}/raft/region-0/temp-${i + 1}.rdb`);
   for (const path of paths) mkdirSync(path);

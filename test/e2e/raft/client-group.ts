@@ -1,4 +1,4 @@
-/** A group for tests of clients: it closes their connections, and moves the leader on request. */
+/** A Raft group for client tests. It closes the clients' connections between tests, and can transfer leadership. */
 import { expect } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerProcess } from '../../support/server-process.ts';
@@ -20,7 +20,7 @@ export class ClientGroup extends RaftGroup {
     return client;
   }
 
-  /** Waits until all nodes know the leader. Returns the leader, followed by the other nodes. */
+  /** Waits until all nodes agree on a leader and none is loading. Returns the leader, followed by the other nodes. */
   async roles(): Promise<ServerProcess[]> {
     await this.until('all nodes know a leader that serves', async () => {
       const infos = await Promise.all(this.running.map(raftInfo));

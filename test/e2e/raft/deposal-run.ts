@@ -1,6 +1,6 @@
 /**
- * A leader loses its followers while it holds back every kind of output. They then elect a new leader, which the old
- * one must follow.
+ * Test scenario: a leader loses its followers while it withholds every kind of output until the commit. The followers
+ * then elect a new leader, which the old leader must follow.
  */
 import { expect } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -10,8 +10,8 @@ import { ask, type RaftGroup, raftInfo } from './raft-group.ts';
 import { dataOf } from './same-data.ts';
 
 /**
- * On a slow machine the leader may step down before the commands arrive. Then the run is repeated with a longer
- * timeout.
+ * Election timeouts for successive attempts. On a slow machine the leader may step down before the commands arrive, and
+ * the run is then repeated with the next timeout.
  */
 const ELECTION_TIMEOUTS_MS = [1000, 4000, 8000];
 const LIBRARY = "#!lua name=lost\nredis.register_function('lost', function() return 1 end)";
@@ -61,7 +61,7 @@ const LONELY: Record<string, readonly Step[]> = {
 const wordsOf = (command: string | Command): Command => (typeof command === 'string' ? command.split(' ') : command);
 const shortly = (reply: Reply): Reply => (reply instanceof ReplyError ? reply.message.split(' ')[0] : reply);
 
-/** Throws if the leader, which is started with the options in `start`, violates a guarantee. */
+/** Runs the scenario, and throws if the leader violates a guarantee. `start` contains the leader's start options. */
 export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> = {}): Promise<void> {
   for (const timeoutMs of ELECTION_TIMEOUTS_MS) {
     const options = { workers: 2, 'raft-election-timeout': timeoutMs, 'notify-keyspace-events': 'KEA' };
@@ -78,7 +78,10 @@ export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> 
   throw new Error('the leader always stepped down too early');
 }
 
-/** Returns false if the node stepped down before all commands had run. */
+/**
+ * Kills the followers and checks the replies that the leader withheld. Returns false if the leader stepped down before
+ * all commands had run.
+ */
 async function checkHeldOutput(group: RaftGroup, leader: ServerProcess): Promise<boolean> {
   const names = [...new Set([...Object.keys(BEFORE), ...Object.keys(LONELY)])];
   const clients = Object.fromEntries(

@@ -28,7 +28,7 @@ test('all members use the rules of the first: `everysec` needs no majority, `non
     expect(await ask(node, 'CLUSTER', 'FAILOVER')).toBe('OK');
     expect(await ask(node, 'MGET', 'cache:a', 'fast:a', 'plain')).toEqual([null, '1', '1']);
   }
-  // Without the other member, the node cannot know which log entries are committed.
+  // Without the other member, the restarted node cannot determine which log entries are committed, so BGSAVE must fail.
   await Promise.all([first.kill(), second.kill()]);
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));

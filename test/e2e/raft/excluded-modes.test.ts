@@ -1,4 +1,7 @@
-/** What a mode excludes at the start must also be rejected by CONFIG SET, inside a transaction, and as a command. */
+/**
+ * Options that Raft or cluster mode rejects at startup must also be rejected at run time: in CONFIG SET, as commands,
+ * and inside transactions.
+ */
 import { afterAll, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';

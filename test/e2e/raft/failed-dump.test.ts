@@ -1,4 +1,4 @@
-/** A member's data is in its log, so dump.rdb is only a copy. */
+/** A member's data is durable in its Raft log and dump.rdb is only a copy, so a failed BGSAVE must not block writes. */
 import { mkdirSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { RaftGroup } from './raft-group.ts';
@@ -10,7 +10,7 @@ test('a failed dump.rdb is reported, but the member stays ready and takes writes
   const client = await member.connect();
   await client.must('CONFIG', 'SET', 'save', '3600 1', 'stop-writes-on-bgsave-error', 'yes');
   await client.must('SET', 'before', '1');
-  // A file cannot replace a directory.
+  // Make the save fail: the temporary file cannot be renamed over a directory.
   mkdirSync(`${member.directory}/dump.rdb`);
   await client.must('BGSAVE');
   await group.until('the save has failed', () => member.log().includes('Error saving DB on disk'));

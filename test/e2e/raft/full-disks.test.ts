@@ -1,4 +1,4 @@
-/** Members on small file systems that really fill up. Mounting them needs root. */
+/** Tests members on small tmpfs file systems that really run out of space. Mounting the file systems requires root. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -81,7 +81,8 @@ describe.skipIf(!canMount())('full disks', () => {
     fill(third);
     await untilFull(true);
     await untilReply(first, /^NOSPACE/, 'EVAL', "return redis.call('SET', 'by-script', 1)", 0);
-    // A script with flags is refused before it begins, because nothing stops it after its first write.
+    // A script with a shebang line is rejected before it starts, because a script is never stopped after its first
+    // write.
     const replace = "redis.call('DEL', 'kept') return redis.call('SET', 'kept', 'other')";
     await untilReply(first, /^NOSPACE/, 'EVAL', `#!lua\n${replace}`, 0);
     await untilReply(first, /^0$/, 'EVAL', "#!lua flags=allow-oom\nreturn redis.call('DEL', 'missing')", 0);
@@ -100,7 +101,8 @@ describe.skipIf(!canMount())('full disks', () => {
     await untilReply(node, /^NOSPACE/, 'SET', 'refused', 'value');
     await untilFull(true);
 
-    // The second filler may have taken space that was lent to a snapshot. The disks are full without it, too.
+    // Remove the second filler file, which may have consumed space that the reserve had released for a snapshot. The
+    // disks are still full without it.
     for (const { directory } of group.nodes) rmSync(`${directory}/rest`);
     await untilReply(node, /^NOSPACE/, 'SET', 'refused', 'value');
     await untilReply(node, /^\d+$/, 'DEL', ...keys);

@@ -23,7 +23,10 @@ beforeEach(() => {
 afterEach(() => group.removeAll());
 
 const field = async (node: ServerProcess, name: string) => (await raftInfo(node))[`raft_${name}`];
-/** Waits until these are the reasons why the node is not ready. `/readyz` has the same source. */
+/**
+ * Waits until INFO health reports exactly these `not_ready_reasons`, or readiness if `reasons` is empty. `/readyz` uses
+ * the same health checks.
+ */
 const untilReasons = (node: ServerProcess, reasons: string) =>
   group.until(`the reasons "${reasons}"`, async () => {
     const health = String(await ask(node, 'INFO', 'health'));
@@ -69,7 +72,7 @@ test('a node joins via a follower and changes ports; CLUSTER FORGET removes a de
   await group.untilVoters(1, [moved]);
   await untilReasons(second, 'raft-removed');
   await second.kill();
-  // The removed node still believes that it is a member.
+  // The node was removed while it was down, so its own configuration still lists it as a member.
   await untilReasons(await group.restart(first), 'raft-no-majority');
   await writes.write(moved);
   await writes.untilAt([moved]);

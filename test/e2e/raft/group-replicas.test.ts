@@ -1,6 +1,6 @@
 /**
- * Backups, replicas and the change feed of a group, at its leader and through its followers. The tests share one group,
- * and the last one splits it.
+ * Tests backups, replicas and the change feed of a Raft group, both at the leader and through followers. The tests
+ * share one group, and the last test splits it into two regions.
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -48,7 +48,7 @@ describeWith(['redis-cli', 'redis-server'], 'redis-cli --rdb', () => {
       sizes.push(readFileSync(`${directory}/dump.rdb`).length);
     }
     expect(Math.min(...sizes)).toBeGreaterThan(8 << 20);
-    // Redis checks the sum of the file, and starts at a fraction of Skein's cost.
+    // Load the backup with Redis, which verifies the file's checksum and starts much faster than Skein.
     const restored = await servers.start({ command: STOCK, directory });
     expect([await ask(restored, 'MGET', 'a', 'b'), await ask(restored, 'STRLEN', 'large')]).toEqual([
       ['1', '2'],

@@ -1,6 +1,6 @@
 /**
- * A rolling upgrade. The earlier program is this one with a lower version, or the `src/main.ts` that EARLIER_SKEIN
- * names.
+ * Tests a rolling upgrade. The earlier release is simulated by the current code with a lower `OWN_VERSION`, unless
+ * EARLIER_SKEIN names the `src/main.ts` of another checkout.
  */
 import { afterEach, expect, test } from 'vitest';
 import { moduleId } from '../../../src/storage/keyspace/rdb/rdb-unknown.ts';
@@ -21,7 +21,7 @@ const EARLIER = earlierMain
   : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 5', replacement: 'OWN_VERSION = 1' }]);
 const OPTIONS = { ...PATIENT, 'raft-election-timeout': 1500 };
 
-/** It begins like the value of a module, and has no checksum. */
+/** Returns a DUMP payload that starts like a value of the module type `id`, but has no valid checksum. */
 function payloadOf(id: bigint): string {
   return `\x07\x81${Buffer.from(id.toString(16).padStart(16, '0'), 'hex').toString('latin1')}\x0b\0\0\0\0\0\0\0\0\x01`;
 }
@@ -35,7 +35,10 @@ const NEWER_WRITES = [
   ['RESTORE', 'copy', '0', MODULE_PAYLOAD],
 ];
 
-/** Tries each write that an earlier program cannot apply in a pipeline, a transaction and a script. */
+/**
+ * Checks that each write which an earlier release cannot apply fails with TRYAGAIN, in a pipeline, a transaction and a
+ * script.
+ */
 async function expectOnlyOlderWrites(leader: ServerProcess): Promise<void> {
   const notYet = errorLike(/TRYAGAIN .*until the group has version 3/);
   const client = await leader.connect();

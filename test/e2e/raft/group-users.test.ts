@@ -1,4 +1,6 @@
-/** Users are the same at all members. The tests share one group, and build on each other. */
+/**
+ * ACL users must be identical on all members. The tests share one group, and each test depends on the previous tests.
+ */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
@@ -70,7 +72,7 @@ test('a member that was away gets the users with a snapshot, closes revoked clie
   await ask(leader, 'ACL', 'SETUSER', 'bob', 'on', '>old', '+ping');
   await away.kill();
   expect(await ask(leader, 'ACL', 'SETUSER', 'bob', '<old', '>new')).toBe('OK');
-  // This user is longer than the description of a region in shared memory.
+  // The definition of this user is larger than the region description that is stored in shared memory.
   expect(await ask(leader, 'ACL', 'SETUSER', 'long', `~${'k'.repeat(150_000)}`)).toBe('OK');
   expect(await ask(leader, 'ACL', 'DELUSER', 'eve')).toBe(1);
   await ask(leader, 'BGREWRITEAOF');

@@ -1,4 +1,4 @@
-/** A group whose members all start with the same `raft-peers`. */
+/** Tests a group whose members all start with the same `raft-peers` list. */
 import { rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
@@ -60,7 +60,8 @@ test('peers found one group, replace a wiped first member, and announce the addr
   expect(after['raft_group_id']).toBe(before['raft_group_id']);
   expect(after['raft_node_id']).not.toBe(before['raft_node_id']);
 
-  // Nothing listens at the old addresses any more, so the members must search for each other.
+  // Restart all members at new addresses. Nothing listens at the old addresses, so the members must rediscover each
+  // other.
   await Promise.all(nodes.map((node) => node.kill()));
   await Promise.all(nodes.map((_, i) => start(i, '127.0.0.1')));
   await untilWhole();
@@ -75,7 +76,7 @@ test('peers found one group, replace a wiped first member, and announce the addr
 test('a member that returns outside the list leads only at an address that the others can use', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const raftPorts = [await freePort(), await freePort(), await freePort()];
-  // The tests reach each member at 127.0.0.1, so the list has other hosts.
+  // The test connects to each member at 127.0.0.1, so the peer list uses other loopback addresses.
   const peers = ports.map((port) => `127.0.0.2:${port}`).join();
   const { nodes } = group;
   const start = async (i: number, host: string, options: Options = {}, port = ports[i]) => {
@@ -110,7 +111,7 @@ test('a member that returns outside the list leads only at an address that the o
   await start(2, '127.0.0.3', { 'cluster-announce-ip': '127.0.0.3' });
   await leadsAt(`host=127.0.0.3,port=${ports[2]},`);
 
-  // The host that the group knows still leads to it.
+  // Change only the port. The host address that the group has stored for the member is still valid.
   const otherPort = await freePort();
   await start(2, '127.0.0.3', {}, otherPort);
   await leadsAt(`host=127.0.0.3,port=${otherPort},`);

@@ -1,4 +1,4 @@
-/** The snapshots of a region and BGSAVE share one thread, so they take turns. */
+/** Raft snapshots and BGSAVE share one thread, so they must run one after the other. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { FakeReplica } from '../replication/fake-replica.ts';

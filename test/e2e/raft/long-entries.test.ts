@@ -6,7 +6,10 @@ import { ask, RaftGroup } from './raft-group.ts';
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-/** Each pass over the value takes 3.2 s. A follower begins an election after 3 s at the latest. */
+/**
+ * With `SLOW_SLICES`, each pass over a value of this size takes 3.2 s. A follower starts an election after at most 3 s
+ * without a heartbeat.
+ */
 const VALUE_BYTES = 17_000_000;
 const SLOW_SLICES = {
   file: 'src/features/raft/long-work.ts',

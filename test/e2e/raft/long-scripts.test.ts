@@ -1,4 +1,7 @@
-/** A script that keeps a worker of the leader busy for longer than a stuck worker may be. */
+/**
+ * Tests a script that keeps a worker of the leader busy for longer than the limit after which a stuck worker makes the
+ * leader step down.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 

@@ -1,4 +1,7 @@
-/** A leader whose disk is full or fails. The disk is a real ext4, so this needs root. */
+/**
+ * Tests a leader whose disk is full or fails. The disk is a real ext4 file system on a loop device, so the test
+ * requires root.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { canMakeDisks, LoopDisk } from '../crash/loop-disk.ts';

@@ -25,7 +25,7 @@ function newDirectory(): string {
   return directory;
 }
 
-/** Returns the log of a start that must fail. */
+/** Starts a server that must fail to start, and returns its log. */
 async function refusal(options: Options, start: Partial<StartOptions> = {}): Promise<string> {
   const skeinOptions = { ...CALM, 'raft-port': await freePort(), ...options };
   const server = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions, ...start }));

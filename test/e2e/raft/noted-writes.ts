@@ -1,10 +1,10 @@
-/** Records acknowledged writes, and checks that nodes have them. */
+/** Records acknowledged writes, and checks that the nodes store them. */
 import { expect } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import type { RaftGroup } from './raft-group.ts';
 
-/** On a busy machine the leader can change at any time. */
+/** Transient errors, after which a write is retried. On a busy machine the leader can change at any time. */
 const PASSING = /^(UNKNOWN|TRYAGAIN|CLUSTERDOWN) /;
 
 export class NotedWrites {
@@ -15,7 +15,7 @@ export class NotedWrites {
     this.group = group;
   }
 
-  /** Sets new keys through `node`, each in a log entry of its own. */
+  /** Sets `count` new keys through `node`, each in a separate log entry. */
   async write(node: ServerProcess, count = 10, bytes = 10): Promise<void> {
     const client = await node.connect();
     for (let i = 0; i < count; i++) {

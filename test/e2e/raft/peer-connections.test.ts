@@ -1,4 +1,4 @@
-/** Links and snapshot transfers over loopback, within one process. */
+/** Tests the links between members and snapshot transfers over the loopback interface, within one process. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

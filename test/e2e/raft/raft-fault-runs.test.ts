@@ -73,7 +73,10 @@ const SLOW: PlantedFault[] = [
   ],
 ];
 
-/** Each check of the runs with an operator's faults, and what must make it fail. */
+/**
+ * Checks that the operator fault runs can fail. Each row contains the expected failure, the kind of fault, and the
+ * planted bugs that must cause the failure.
+ */
 const OPERATOR_CHECKS: [name: string, failure: RegExp, kind: string, ...Plant[]][] = [
   ['lost writes', VIOLATION, 'stale disks everywhere'],
   [

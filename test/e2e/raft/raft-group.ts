@@ -6,7 +6,10 @@ import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 
-/** On a busy machine the default timeout would cause elections that no test has asked for. */
+/**
+ * The default options of members. The election timeout is raised, because the default would cause spurious elections on
+ * a busy machine.
+ */
 export const CALM: Options = { workers: 1, shards: 2, 'raft-election-timeout': 1500, 'enable-debug-command': 'yes' };
 const POLL_MS = 25;
 const MEMBER = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
@@ -33,7 +36,7 @@ export class RaftGroup {
   private readonly servers = new ServerGroup();
   private options: Options = CALM;
 
-  /** Returns when all `size` nodes are voters. `options` also apply to nodes that are added later. */
+  /** Starts `size` nodes and waits until all of them are voters. `options` also apply to nodes that are added later. */
   async start(size: number, options: Options = {}): Promise<ServerProcess[]> {
     this.options = { ...CALM, ...options };
     await this.add();
@@ -42,7 +45,7 @@ export class RaftGroup {
     return [...this.nodes];
   }
 
-  /** Starts a node. The first one creates the group; the others join through the first running node. */
+  /** Starts a node. The first node creates the group, and later nodes join through the first running node. */
   async add(options: Options = {}, start: Partial<StartOptions> = {}): Promise<ServerProcess> {
     const [member] = this.running;
     const role: Options = member === undefined ? { raft: 'yes' } : { 'raft-join': `127.0.0.1:${member.port}` };
@@ -67,7 +70,10 @@ export class RaftGroup {
     return this.running.filter((other) => other !== node);
   }
 
-  /** Waits until exactly one of `among` leads region 0. Leave out stopped processes, because they do not reply. */
+  /**
+   * Waits until exactly one node in `among` leads region 0, and returns it. `among` must not contain processes stopped
+   * by SIGSTOP, because they do not reply.
+   */
   async leader(among = this.running): Promise<ServerProcess> {
     let leaders: ServerProcess[] = [];
     await this.until('one leader', async () => {
@@ -78,7 +84,9 @@ export class RaftGroup {
     return leaders[0];
   }
 
-  /** This method and `forget` retry, because a busy machine can make an attempt fail. */
+  /**
+   * Transfers leadership to `node`. Like `forget`, this method retries, because an attempt can fail on a busy machine.
+   */
   takeOver(node: ServerProcess): Promise<void> {
     return this.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
   }
@@ -95,7 +103,7 @@ export class RaftGroup {
     );
   }
 
-  /** Waits until `among` have applied what is committed now in region 0. */
+  /** Waits until all nodes in `among` have applied the log of region 0 up to the leader's current commit index. */
   async untilApplied(among = this.running): Promise<void> {
     const committed = Number((await raftInfo(await this.leader(among)))['raft_commit_index']);
     await this.until(`log entry ${committed} is applied`, async () =>

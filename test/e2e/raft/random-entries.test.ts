@@ -16,7 +16,7 @@ import { untilSameData } from './same-data.ts';
 const STEPS = Number(process.env['RAFT_STEPS'] ?? 24);
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/e2e/raft/random-entries`;
-/** Only the long run has time for both region counts. */
+/** Only the long run, which sets RAFT_STEPS, also tests two regions. */
 const REGIONS = process.env['RAFT_STEPS'] === undefined ? [1] : [1, 2];
 const CLIENTS = 4;
 const STEPS_PER_EVENT = 4;

@@ -9,7 +9,7 @@ import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 import { dataOf, untilSameData } from './same-data.ts';
 
 const group = new RaftGroup();
-// The election timeout is long so that only the tests change the leader.
+// The election timeout is long, so that the leader changes only when a test requests it.
 beforeAll(() => group.start(3, { workers: 2, 'raft-election-timeout': 15_000 }));
 afterAll(() => group.removeAll());
 

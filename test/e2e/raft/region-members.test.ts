@@ -13,7 +13,10 @@ async function regionsWith(node: ServerProcess, text: string): Promise<number> {
   return fields.filter(([name, value]) => /^raft_region\d/.test(name) && value.includes(text)).length;
 }
 
-/** `counts` has the expected count for each running node, in ascending order. */
+/**
+ * Waits until the number of regions that show `text` matches `counts`, which contains one count per running node, in
+ * ascending order.
+ */
 function untilRegions(text: string, counts: number[]): Promise<void> {
   return group.until(`${counts} regions with ${text}`, async () => {
     const found = await Promise.all(group.running.map((node) => regionsWith(node, text)));

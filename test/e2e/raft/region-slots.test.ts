@@ -1,4 +1,4 @@
-/** CLUSTERSCAN, CLUSTER FLUSHSLOT and fields that expire, in a group whose two regions have different leaders. */
+/** Tests CLUSTERSCAN, CLUSTER FLUSHSLOT and hash field expiry in a group whose two regions have different leaders. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
@@ -7,7 +7,7 @@ import { ClientGroup, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 import { untilSameData } from './same-data.ts';
 
-/** These keys are in the upper and the lower half of the slots. */
+/** These keys hash to the upper and the lower half of the slot range, so they are in different regions. */
 const KEYS = ['a', 'b'];
 
 const group = new ClientGroup();

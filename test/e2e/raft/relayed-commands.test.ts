@@ -12,8 +12,8 @@ import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 
 /**
- * ACL commands act on one member here. That makes lasting what otherwise holds during an upgrade or while a member
- * lags: their users differ.
+ * A planted change that keeps ACL commands local to one member. The members' users can then differ permanently, which
+ * otherwise happens only during an upgrade or while a member lags.
  */
 const OWN_USERS = planted([
   { file: 'src/features/raft/raft-worker.ts', text: 'worker.server.userKeeper = {', replacement: 'void {' },

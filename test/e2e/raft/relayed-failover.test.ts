@@ -189,7 +189,7 @@ test('with raft-redirect moved, CLIENT TOKEN is served locally, even after the n
   expect(indexIn(await client.must('CLIENT', 'TOKEN'))).toBeGreaterThanOrEqual(written);
   expect(await group.relayedAt(leader)).toBe(relayed);
 
-  // A write without keys gets no MOVED. It runs on the new leader.
+  // A write without keys is not redirected with MOVED, but relayed to the new leader.
   const before = await committedAt(follower);
   const [flushed, token] = await client.pipeline([['FLUSHALL'], ['CLIENT', 'TOKEN']]);
   expect(flushed).toBe('OK');

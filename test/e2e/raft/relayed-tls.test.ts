@@ -35,7 +35,8 @@ test('with tls-cluster, commands reach the leader at its TLS port', async () => 
   );
   client.close();
 
-  // A user without a password is accepted by a leader that trusts certificates, too.
+  // A user without a password who is authenticated by a client certificate is accepted only if the leader also trusts
+  // certificates.
   for (const node of [leader, follower]) await ask(node, 'ACL', 'SETUSER', 'client', 'on', '~*', '+@all');
   await ask(follower, 'CONFIG', 'SET', 'tls-auth-clients-user', 'CN');
   const certified = await tlsClient(second['tls-port']);
@@ -44,7 +45,7 @@ test('with tls-cluster, commands reach the leader at its TLS port', async () => 
   expect(await certified.call('INCR', 'n')).toBe(1);
   certified.close();
 
-  // The port of the members follows renewed files, too.
+  // The Raft port must also reload renewed certificate files.
   await ask(leader, 'CONFIG', 'SET', 'tls-auto-reload-interval', 1);
   const renewed = makeCertificate('renewed', AUTHORITY);
   writeCertificate(directory, { ...renewed, name: 'node' });

@@ -1,4 +1,4 @@
-/** Compares what the nodes of a group have in memory. */
+/** Compares the in-memory data of the nodes in a group. */
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { ask, type RaftGroup } from './raft-group.ts';

@@ -59,7 +59,8 @@ test('plain clients, Sentinel clients and BullMQ lose no acknowledged write', as
   writers.addPython('redis-py', 'plain', [home]);
   writers.addPython('redis-py sentinel', 'sentinel', group.nodes);
   const queue = new Queue('jobs', { connection }).on('error', ignore);
-  // A job whose fetch got the reply UNKNOWN comes back as a stalled job.
+  // If the command that fetches a job fails with UNKNOWN, BullMQ later retries the job as stalled. These limits speed
+  // that up.
   const limits = { lockDuration: 2000, stalledInterval: 500, maxStalledCount: 100, runRetryDelay: 100, concurrency: 4 };
   const worker = new Worker('jobs', (job) => plain.sAdd('bullmq', job.name), { connection, ...limits }).on(
     'error',
@@ -109,7 +110,7 @@ test('cluster clients lose no acknowledged write with raft-redirect moved', asyn
   await group.moveLeaderTo(next);
   await allGoOn();
   await next.kill();
-  // node-redis 5 reloads the slot map only after MOVED. The same happens with Redis Cluster.
+  // Do not wait for node-redis 5, which reloads the slot map only after MOVED. It behaves the same with Redis Cluster.
   await allGoOn('one node-redis 5 cluster');
   await group.restart(next);
   await allGoOn();
@@ -125,7 +126,7 @@ test('with several regions, leaders spread for cluster clients and move to one n
       return !ids.includes(undefined) && new Set(ids).size === count;
     });
   await group.configure('raft-redirect', 'moved');
-  // These tags are in the lower and the upper half of the slots.
+  // These hash tags map to the lower and the upper half of the slot range.
   for (const tag of ['{b}', '{a}']) await writeByClusterClients(tag);
   await allGoOn();
   await group.configure('raft-regions', 2);

@@ -1,7 +1,7 @@
 /**
- * Clients push unique numbers onto one list while leaders are cut off, killed and moved. Only committed pushes stay in
- * the list. So whatever a replica or a reader of the feed has ever seen at a place of the list must be there in the
- * end.
+ * Clients push unique numbers onto one list while leaders are isolated or killed and leadership is transferred. Only
+ * committed pushes stay in the list. Any value that a replica or a change feed reader has ever observed at an index
+ * must therefore be at that index at the end of the run.
  */
 import { expect } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -21,11 +21,13 @@ class StreamLoad {
   isOver = false;
   acknowledged = 0;
   restarts = 0;
-  /** Each entry says who has seen which value at an index of the list. */
+  /** Each entry records that `source` has observed `value` at `index` of the list. */
   readonly seen: [source: string, index: number, value: string][] = [];
   private readonly group: ClientGroup;
   private turn = 0;
-  /** The position of the reader of the feed, or '' if it must begin anew, and the length of the list there. */
+  /**
+   * The feed reader's position, or '' if the reader must restart. `length` is the length of the list at that position.
+   */
   private position = '';
   private length = 0;
 
@@ -34,7 +36,8 @@ class StreamLoad {
   }
 
   /**
-   * Repeats `step` at the members in turn. A member may end at any time, so errors of connections only end the step.
+   * Repeats `step` on the members in round-robin order until the load is over. A member may exit at any time, so an
+   * error only aborts the current step.
    */
   repeat(step: (member: ServerProcess) => Promise<void>): Promise<void> {
     const isDone = async (): Promise<boolean> => {
@@ -86,7 +89,8 @@ async function strike(group: ClientGroup, fault: number): Promise<void> {
   if (fault % 3 === 0) return group.moveLeaderTo(followers[0]);
   if (fault % 3 === 1) await leader.kill();
   else {
-    // The leader takes writes alone, and is frozen until the others have a log that overwrites them.
+    // The leader accepts a write without its followers, and is then stopped with SIGSTOP until the other members have
+    // committed a conflicting log entry.
     await Promise.all(followers.map((node) => node.kill()));
     await ask(leader, 'RPUSH', 'list', `lost-${fault}`);
     leader.signal('SIGSTOP');

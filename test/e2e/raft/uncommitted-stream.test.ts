@@ -1,9 +1,11 @@
 /**
- * A leader that has lost its followers shows its uncommitted writes to no replica, backup or reader of the feed.
+ * A leader that has lost its followers must not expose uncommitted writes to a replica, a backup or a change feed
+ * reader.
  *
- *   npm run test:long -- raft-replicas        also with planted faults, and over many changes of leader under load
+ *   npm run test:long -- raft-replicas        also with planted faults, and with many leader changes under load
  *
- * Each change takes some seconds, and nothing is printed before the last one. STREAM_FAULTS sets their number.
+ * Each leader change takes a few seconds, and nothing is printed until the last one. STREAM_FAULTS sets the number of
+ * changes.
  */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -66,7 +68,7 @@ async function loseFollowers(start: Partial<StartOptions> = {}): Promise<void> {
   const read = reader.call('FEED', 'READ', await currentPosition(reader), 'BLOCK', 0);
 
   await group.others(leader)[0].kill();
-  // Another leader could have newer data than this backup, although all of it is committed.
+  // This backup must fail although all its data is committed, because another leader could have newer data.
   const stale = new FakeReplica(leader.port, 'rdb-only', '1');
   let isAnswered = false;
   await group.until('the snapshot', async () => {
@@ -94,14 +96,15 @@ async function loseFollowers(start: Partial<StartOptions> = {}): Promise<void> {
   if (IS_LONG) await checkNextSnapshot(leader);
 }
 
-/** Checks that the discarded snapshots do not keep the member from taking the next one. */
+/** Checks that the discarded snapshots do not prevent the member from taking the next snapshot. */
 async function checkNextSnapshot(leader: ServerProcess): Promise<void> {
   await group.restart(group.nodes[1]);
   await group.moveLeaderTo(leader);
   const next = new FakeReplica(leader.port);
   const { rdb } = await next.takeSnapshot();
   next.socket.destroy();
-  // The write may have been in the log of the leader, which has now committed it.
+  // Compare with the current value: the leader may have kept the earlier write in its log and committed it after its
+  // re-election.
   expect(rdb).toContain(await ask(leader, 'GET', 'key'));
 }
 

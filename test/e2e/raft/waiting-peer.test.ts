@@ -1,4 +1,4 @@
-/** The ports of a server with `raft-peers` that has no group yet. */
+/** Tests the ports of a server that was started with `raft-peers` and is still waiting to form a group. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';

@@ -162,7 +162,7 @@ test('a snapshot that cannot be loaded stops the replica, and each further attem
   await stopped(client);
   expect(await applyError(client)).toMatch(/snapshot of the master cannot be loaded.*form 6 are not known/);
 
-  // An interrupted transfer also increases the backoff, because it has cost the master a snapshot.
+  // An interrupted transfer also increases the backoff, because the master had to create a snapshot for it.
   link = await group.master.next();
   link.announce();
   const cutMs = performance.now();

@@ -158,7 +158,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(found).toBeGreaterThanOrEqual(before);
     expect(found).toBeLessThan(after);
     await restored.kill();
-    // The new journal must contain all the data.
+    // Restart without the RDB file, to check that the new AOF contains all the data.
     rmSync(join(DIR, 'dump.rdb'));
     expect(await transactionsIn(await startIn(DIR))).toBe(found);
   });

@@ -1,6 +1,6 @@
 /**
- * Which dialect each peer gets, and what happens to data that it cannot take. peer-matrix.test.ts compares the data
- * itself.
+ * Tests which dialect each peer is sent, and what happens to data that a peer does not support. peer-matrix.test.ts
+ * compares the data itself.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { isInstalled, referenceServer, type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
@@ -48,7 +48,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
 
   test.each(['redis-8', 'valkey-9'])('a field made persistent between two FAILOVERs stays so: %s', async (dialect) => {
     const peer = dialect === 'redis-8' ? redis : valkey;
-    // The rights that Redis recommends for replicas do not include INFO.
+    // Use the ACL rules that Redis recommends for replicas, which do not allow INFO.
     await runLines(peer, 'ACL SETUSER replica on >secret +psync +replconf +ping', TIMED_HASH);
     await runLines(skein, 'CONFIG SET masteruser replica masterauth secret');
     await follow(peer, skein);
@@ -86,7 +86,8 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await infoBecomes(second.client, 'repl_dialect', 'redis-8');
     expect(await infoField(skein.client, 'sync_full')).toBe('2');
     expect(await expiryOf(redis)).toBe(FAR);
-    // Redis leaves first. With one more PING of the master than the promoted replica, it would need a full sync.
+    // Detach Redis first. If it received one more PING from the master than the promoted replica did, it would need a
+    // full sync.
     await runLines(redis, 'REPLICAOF 127.0.0.1 1');
     await runLines(skein, 'SET later 1', 'WAIT 1 0');
     await runLines(second, 'REPLICAOF NO ONE', 'HPERSIST h FIELDS 1 f');
@@ -102,7 +103,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await logs(valkey, 'the stream has the dialect redis-8, which valkey-9 cannot read');
     await runLines(skein, 'CONFIG SET repl-dialect redis-7');
     await untilShown(valkey.client, /master_link_status:up/);
-    // With the expiry time of its snapshot, Redis would miss a later HPERSIST.
+    // Redis must get a new snapshot: if it kept the field expiry from the old one, it would miss a later HPERSIST.
     await waitUntil('Redis has a new snapshot', async () => {
       return String(await redis.client.call('HPEXPIRETIME', 'h', 'FIELDS', 1, 'f')) === '-1';
     });

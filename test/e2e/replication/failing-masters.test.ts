@@ -70,7 +70,7 @@ describeWith(['redis-server'], 'a master', () => {
     await writer.must('SET', 'lost', 1);
     expect(await writer.call('WAIT', 2, TIMEOUT_MS)).toBe(2);
     await master.kill();
-    // A power failure has this effect with appendfsync everysec.
+    // Truncate the AOF files, as a power failure can with appendfsync everysec.
     for (const [shard, file] of files.entries()) cutFile(file, lengths[shard]);
 
     const again = await start({ directory: master.directory });
@@ -79,8 +79,8 @@ describeWith(['redis-server'], 'a master', () => {
       await replica.must('REPLICAOF', '127.0.0.1', again.port);
       await eventually('equal digests', () => haveSameDigest(admin, replica));
       expect(await replica.call('MGET', 'kept', 'lost')).toEqual(['1', null]);
-      // The first replica was ahead of the master. This write makes the second replica's offset exist in the new
-      // stream.
+      // The first replica's offset was ahead of the master's. This write extends the new replication stream past the
+      // second replica's offset, so that case is tested as well.
       await admin.must('SET', 'new', 'x'.repeat(1000));
     }
     expect(await infoNumber(again, 'sync_partial_ok')).toBe(0);

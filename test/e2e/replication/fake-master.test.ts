@@ -142,7 +142,8 @@ test('no command of the master runs after CLIENT KILL', async () => {
   const { link, client, replica } = await group.start({ workers: 1 });
   const { offset } = link;
   await client.must('PING');
-  // The worker finds both sockets readable in the same event loop turn. With io_uring it may read the master first.
+  // Stop the replica while sending, so that its worker finds both sockets readable in the same event loop turn. With
+  // io_uring it may read the master's socket first.
   replica.signal('SIGSTOP');
   const replies = client.pipeline([
     ['CLIENT', 'KILL', 'TYPE', 'master'],

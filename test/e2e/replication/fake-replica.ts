@@ -42,7 +42,7 @@ export class FakeReplica {
     return { id, offset: Number(offset), isDiskless: mark !== '', rdb };
   }
 
-  /** Returns the next commands of the stream, each as its words joined by spaces. */
+  /** Returns the next `count` commands of the replication stream, each as its arguments joined by spaces. */
   async takeCommands(count: number): Promise<string[]> {
     const commands: string[] = [];
     const bytes = (): Buffer => Buffer.from(this.unread, 'latin1');

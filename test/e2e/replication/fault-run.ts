@@ -44,8 +44,8 @@ export function moreWrites(writers: readonly UniqueWriter[], count: number): Pro
 }
 
 /**
- * Throws unless the server has a past state of the master with all guaranteed writes. Returns how many acknowledged
- * writes it lacks.
+ * Throws unless the server's data is a past state of the master that contains all writes guaranteed by `promised`.
+ * Returns how many acknowledged writes are missing.
  */
 export async function checkData(
   { admin }: Member,

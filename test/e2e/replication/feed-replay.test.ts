@@ -45,7 +45,10 @@ async function replicaOf({ server }: Member): Promise<Member> {
   return replica;
 }
 
-/** The first client sends transactions. The long values spread the commands over many marks of the stream. */
+/**
+ * Sends the steps of client `own`. Client 0 wraps its commands in transactions. The others add long values, which
+ * spread the commands over many of the backlog's position marks.
+ */
 async function send(server: ServerProcess, steps: readonly Step[], own: number): Promise<void> {
   const commands = steps.flatMap((step, n): Command[] => {
     if (step.kind !== 'command' || step.client !== own) return [];

@@ -9,8 +9,8 @@ type Pair = ServerPair<HoldingRelay>;
 
 const LINK_UP = /master_link_status:up/;
 /**
- * The delay per key in each attempt, in microseconds. The relay cannot prolong saving and loading, so a busy machine
- * may miss these phases.
+ * The per-key delay of each attempt, in microseconds. The relay cannot prolong saving or loading, so a loaded machine
+ * may miss these phases and must retry with a longer delay.
  */
 const DELAYS = [1000, 4000, 16_000];
 const NO_DELAYS = { 'rdb-key-save-delay': 0, 'key-load-delay': 0, 'repl-diskless-sync-delay': 0 };
@@ -22,7 +22,7 @@ async function holdAt(pair: Pair, bytes: number): Promise<void> {
   await eventually(`the master has sent ${bytes} bytes`, () => pair.link.isHolding);
 }
 
-/** Begins slower and slower syncs until `isInPhase` holds during one. */
+/** Starts full syncs with increasing delays until `isInPhase` is observed to be true during a sync. */
 async function catchPhase(pair: Pair, slowDown: (delay: number) => Promise<void>, isInPhase: () => Promise<boolean>) {
   for (const delay of DELAYS) {
     await pair.detach();

@@ -1,4 +1,7 @@
-/** Links that are cut, slow or one-way, while the replica is online or gets a snapshot. */
+/**
+ * These faults make the replication link fail completely, become slow or drop one direction, while the replica is
+ * online or receiving a snapshot.
+ */
 import { type Fault, moreWrites } from './fault-run.ts';
 import { shows, untilShown } from './info-waits.ts';
 import type { NamespaceLink } from './namespace-link.ts';
@@ -64,7 +67,7 @@ function linkFault(damage: string, end: string, phase: string): Fault<NamespaceL
     name: `${damage} ${end}, ${phase}`,
     isDiskless: phase !== 'disk transfer',
     async strike(pair, writers) {
-      // Redis replies to no client while it loads from a stalled socket.
+      // Disable diskless loading on a Redis replica, which serves no clients while it loads from a stalled socket.
       if (pair.replica.isStock) await pair.replica.set({ 'repl-diskless-load': 'disabled' });
       if (phase !== 'online') await beginTransfer(pair);
       await DAMAGES[damage](pair);

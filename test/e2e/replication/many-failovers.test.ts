@@ -19,8 +19,8 @@ const PIPELINES = [1, 1, 4, 16];
 const WRITES_BETWEEN = 20;
 
 /**
- * Increments its own key, so each reply tells whether all earlier writes have run exactly once. After READONLY it tries
- * the other server.
+ * Increments its own key, so each reply shows whether all earlier writes were executed exactly once. After a READONLY
+ * error it switches to the other server.
  */
 class CountingClient {
   count = 0;

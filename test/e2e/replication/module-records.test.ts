@@ -1,4 +1,7 @@
-/** What the modules of Redis write into its stream and its append-only files, where that is not what clients send. */
+/**
+ * Tests the records that Redis's modules write to the replication stream and the AOF, where they differ from the
+ * commands that clients send.
+ */
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -14,7 +14,9 @@ const HOSTS = ['192.0.2.1', '192.0.2.2'];
 const DROP = `nft 'add table ip faults; add chain ip faults in { type filter hook input priority 0; }; add rule ip faults in iifname wire drop'`;
 const SLOW = 'tc qdisc replace dev wire root tbf rate 200kbit burst 4kb latency 200ms';
 
-/** Needs root, iproute2, nftables, and a kernel that has all of this. */
+/**
+ * Returns true if the namespaces can be created. This requires root, iproute2, nftables, and kernel support for them.
+ */
 export function canMakeNamespaces(): boolean {
   const trial = `ip link add wire type veth peer name other && ${DROP} && ${SLOW} && nsenter --target $$ --net true`;
   return spawnSync('unshare', ['--net', 'sh', '-c', trial]).status === 0;

@@ -1,6 +1,6 @@
 /**
- * Redis 8.8 and Valkey 9.1 as masters: a Skein replica runs what they accept, and WAIT does not count it for what it
- * cannot run.
+ * Tests Redis 8.8 and Valkey 9.1 as masters. A Skein replica must apply the writes that they accept, and must not be
+ * counted by WAIT for a write that it cannot apply.
  */
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -14,8 +14,8 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 /**
- * These lines have writes that only such a server accepts. A line that begins with `?` is a read whose replies must
- * agree.
+ * Writes that only these newer servers accept from clients. A line that begins with `?` is a read whose reply must be
+ * the same on master and replica.
  */
 const BOTH = ['RPUSH l a b c', 'LSET l 4294967296 x', 'LSET l 9223372036854775807 y', '? LRANGE l 0 -1'];
 const ZERO_BYTES = [

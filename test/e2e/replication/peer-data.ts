@@ -1,6 +1,6 @@
 /**
- * The peers of the compatibility matrix, random commands that both they and Skein have, and their data in a form that
- * can be compared.
+ * Defines the peers of the compatibility matrix, generates random commands that both a peer and Skein support, and
+ * reads a server's data in a comparable form.
  */
 import fc from 'fast-check';
 import type { PeerDialectName } from '../../../src/storage/keyspace/rdb/dialects.ts';
@@ -16,12 +16,12 @@ import { DATABASES, pipelines } from './replicated-arbitraries.ts';
 
 export interface Peer {
   readonly name: string;
-  /** It is null if the server is not installed. */
+  /** Null if the server is not installed. */
   readonly command: ServerCommand | null;
   readonly dialect: PeerDialectName;
-  /** Commands that leave one value of each feature, so that no round is without it. */
+  /** Commands that create one value for each feature of the peer, so that every round covers every feature. */
   readonly samples: readonly string[];
-  /** Random commands beside those of Redis 7.0. */
+  /** Random commands that are sent in addition to the basic Redis 7.0 commands. */
   readonly newer: fc.Arbitrary<Words>;
 }
 
@@ -35,8 +35,8 @@ const FIELDS = [`HSETEX {m}h PXAT ${FAR} FIELDS 2 f 1 g 2`, 'HPERSIST {m}h FIELD
 const RICH = ['XADD {m}s IDMP producer one * f 3', 'XNACK {m}s g FAIL IDS 1 1-1', 'COPY {m}s {b}s REPLACE'];
 
 /**
- * Trims with ACKED leave gaps in this stream. Only Skein notes them in `max-deleted-entry-id`
- * (docs/guide/differences.md).
+ * The key of a stream in which trims with ACKED leave gaps. Only Skein records those deletions in
+ * `max-deleted-entry-id` (docs/guide/differences.md).
  */
 const GAPS = 'gaps';
 const gapId = fc.integer({ min: 1, max: 40 }).map((ms) => `${ms}-0`);
@@ -82,7 +82,10 @@ function isKnownToDiffer(words: Words): boolean {
 }
 
 const OLDER = pipelines(60);
-/** The random commands have few ids, so each round gives them new streams, with groups that have read some entries. */
+/**
+ * Recreates the streams in each round, with consumer groups that have read some entries, because the random commands
+ * use only a few entry ids.
+ */
 const NEW_STREAM = [
   ...['SELECT 0', 'DEL s:1', 'XADD {t}future 99999999999999-* f v'],
   ...Array.from({ length: 12 }, (_, i) => `XADD s:1 ${i + 1}-0 f v`),
@@ -99,8 +102,8 @@ export function commandsOf({ samples, newer }: Peer, seed: number): Words[] {
 }
 
 /**
- * Reads all keys. Each has an item for its value, or several for the parts of a hash or stream, and one for its expiry
- * time.
+ * Reads all keys as comparable items. Each key yields one item for its value (several for a hash or a stream) and one
+ * for its expiry time.
  */
 export async function readPeerData(client: RespClient, peer: Peer, databases = DATABASES): Promise<DataItems> {
   const items: DataItems = new Map();
@@ -118,7 +121,7 @@ const show = (value: unknown): string =>
   JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? String(part) : part));
 const ABSENT = -2;
 
-/** The expiry time is read last, so what has expired between two of the reads is left out. */
+/** Adds the items of one key. The expiry time is read last, so a key that expires between the reads is skipped. */
 async function readKey(client: RespClient, peer: Peer, db: number, key: string, items: DataItems): Promise<void> {
   const type = String(await client.must('TYPE', key));
   const parts = await readParts(client, peer, type, key);
@@ -132,7 +135,7 @@ async function readKey(client: RespClient, peer: Peer, db: number, key: string, 
   items.set(`${EXPIRY} of ${name}`, { db, key, digest: String(expiresAt), expiresAt: lastMs });
 }
 
-/** The name of a key's item with its expiry time begins with this. */
+/** Name prefix of the item that contains a key's expiry time. */
 export const EXPIRY = 'expiry time';
 
 interface Part {
@@ -173,7 +176,7 @@ async function contentOf(client: RespClient, type: string, key: string): Promise
   if (type === 'list') return client.must('LRANGE', key, 0, -1);
   if (type === 'set') return ((await client.must('SMEMBERS', key)) as string[]).sort();
   if (type !== 'zset') return client.must('GET', key);
-  // The servers write the same score with different digits.
+  // Normalize the scores, because the servers format the same score with different digits.
   const ranked = (await client.must('ZRANGE', key, 0, -1, 'WITHSCORES')) as string[];
   return ranked.map((text, i) => (i % 2 === 0 ? text : String(Number(text.replace('inf', 'Infinity')))));
 }

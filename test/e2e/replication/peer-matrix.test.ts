@@ -1,6 +1,6 @@
 /**
- * The matrix of docs/guide/compatibility-matrix.md: data goes from each peer to Skein and from Skein to the peer, in
- * each way, and arrives equal.
+ * Verifies the matrix of docs/guide/compatibility-matrix.md: data is transferred from each peer to Skein and from Skein
+ * to each peer, by every method, and must arrive unchanged.
  *
  *   npm run test:long -- peer-matrix        MATRIX_ROUNDS (100) rounds of random commands for each cell
  */
@@ -28,7 +28,7 @@ const REPLAY = `PROPERTY_SEED=${SEED} MATRIX_ROUNDS=${ROUNDS} npx vitest run tes
 
 const servers = new ServerGroup();
 let skein: Side;
-/** The commands since the servers were last emptied, for the message of a failure. */
+/** The commands sent since the servers were last flushed. They are included in failure messages. */
 let sent: Words[] = [];
 let seed = SEED;
 
@@ -40,7 +40,8 @@ afterAll(() => servers.removeAll());
 async function writeRound(client: RespClient, peer: Peer, leftOut = ''): Promise<void> {
   const commands = commandsOf(peer, seed++).filter((words) => leftOut === '' || !words.includes(leftOut));
   sent.push(...commands);
-  // Valkey 9.1 can leave the rest of a long pipeline unanswered until more input comes.
+  // Send the commands one at a time: Valkey 9.1 can leave the rest of a long pipeline unanswered until more input
+  // arrives.
   for (const command of commands) await client.callRaw(command);
 }
 
@@ -61,7 +62,7 @@ async function expectSameData(from: Side, to: Side, peer: Peer): Promise<void> {
   expectEqual(await readPeerData(from.client, peer), await readPeerData(to.client, peer));
 }
 
-/** Waits until the replica has all that the master has written, and returns its data. */
+/** Waits until the replica has applied all of the master's writes, and returns the replica's data. */
 async function replicatedData(master: Side, replica: Side, peer: Peer): Promise<DataItems> {
   await master.client.must('SET', 'round', seed);
   const hasAll = async () => (await replica.client.call('GET', 'round')) === String(seed);
@@ -77,7 +78,10 @@ function leaveOut(names: RegExp, ...all: DataItems[]): void {
   for (const items of all) for (const name of items.keys()) if (names.test(name)) items.delete(name);
 }
 
-/** Redis and Valkey do not send every change of a group, so after FAILOVER neither side has these as the other does. */
+/**
+ * Consumer group properties that are not compared. Redis and Valkey do not replicate every change to them, so they
+ * differ between the two sides after FAILOVER.
+ */
 const NOT_SENT = /^(consumers|entries-read|deliveries) of group/;
 
 async function expectReplicated(master: Side, replica: Side, peer: Peer): Promise<void> {
@@ -88,11 +92,13 @@ async function expectReplicated(master: Side, replica: Side, peer: Peer): Promis
   expectEqual(expected, found);
 }
 
-/** Each way moves the data of some rounds. `from` and `to` are empty masters. */
+/**
+ * The transfer methods. Each transfers and compares the data of several rounds. `from` and `to` start as empty masters.
+ */
 const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> = {
   async 'RDB file'(from, _to, peer) {
     await skein.client.must('CONFIG', 'SET', 'dump-dialect', peer.dialect);
-    // Each file needs a new process, so it has the data of two rounds.
+    // Loading a file requires a new server process, so each file contains two rounds to save starts.
     for (let round = 0; round < ROUNDS; round += 2) {
       await empty(from.client);
       await writeRound(from.client, peer);
@@ -130,7 +136,8 @@ const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> 
   },
 
   async stream(from, to, peer) {
-    // Where a peer's own replica differs from it, Skein may differ in the same way: it has got nothing else.
+    // Add a replica of the peer's own kind as a control. Where the control differs from its master, Skein may differ in
+    // the same way, because both received the same replication stream.
     const control = from === skein ? null : await startSide(servers, peer.command!);
     onTestFinished(() => control?.server.remove());
     await Promise.all([follow(from, to), control && follow(from, control)]);
@@ -139,12 +146,12 @@ const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> 
       const found = await replicatedData(from, to, peer);
       const expected = await readPeerData(from.client, peer);
       if (control !== null) excuse(expected, found, await replicatedData(from, control, peer));
-      // Redis 7.0 does not send it, and a Skein replica counts by itself.
+      // Redis 7.0 does not replicate entries-read, and a Skein replica computes that counter itself.
       if (control !== null && peer.dialect === 'redis-7') leaveOut(/^entries-read of group/, expected, found);
       await expectNoErrors(to);
       expectEqual(expected, found);
     }
-    // One more full sync would have hidden a difference.
+    // Check that no additional full sync occurred, since it would have hidden a difference.
     expect(await infoField(from.client, 'sync_full')).toBe(control === null ? '1' : '2');
   },
 
@@ -152,7 +159,8 @@ const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> 
     await follow(from, to);
     for (let round = 0; round <= ROUNDS; round++) {
       const [master, replica] = round % 2 === 0 ? [from, to] : [to, from];
-      // Skein and Redis make different ids of the same fields, so only one of them would know a repetition.
+      // Skip IDMPAUTO: Skein and Redis derive different ids from the same fields, so only one of them would detect a
+      // duplicate.
       await writeRound(master.client, peer, 'IDMPAUTO');
       await expectReplicated(master, replica, peer);
       if (round < ROUNDS) await failOver(master, replica);
@@ -162,8 +170,8 @@ const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> 
 };
 
 /**
- * Takes the items that Skein has as the control replica does out of the comparison, if the master has them in another
- * way.
+ * Removes from the comparison each item in which Skein (`found`) differs from the master (`expected`) but agrees with
+ * the control replica.
  */
 function excuse(expected: DataItems, found: DataItems, control: DataItems): void {
   for (const name of new Set([...expected.keys(), ...found.keys()])) {
@@ -192,8 +200,8 @@ async function copyKey(from: Side, to: Side, name: string): Promise<void> {
 }
 
 /**
- * Moves the slots that have keys, and compares. MIGRATE sends the time that a key has left, so its expiry time may move
- * by the transfer's.
+ * Migrates the slots that contain keys, and compares the data. MIGRATE sends a relative TTL, so an expiry time may
+ * shift by the duration of the transfer.
  */
 async function reshard(cluster: TestCluster, from: ClusterNode, to: ClusterNode, peer: Peer): Promise<void> {
   const expected = await readPeerData(from.client, peer, ['0']);
@@ -244,7 +252,7 @@ for (const peer of PEERS) {
       for (let round = 0; round < ROUNDS; round++) {
         const [from, to] = round % 2 === 0 ? both : both.toReversed();
         await empty(from.client, to.client);
-        // With MSETEX, Valkey 9.1 can get keys of slots that it does not own.
+        // Skip MSETEX, with which Valkey 9.1 can create keys in slots that it does not own.
         await writeRound(from.client, peer, 'MSETEX');
         await reshard(cluster, from, to, peer);
       }

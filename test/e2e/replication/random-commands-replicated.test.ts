@@ -23,8 +23,9 @@ const REPLAY = `PROPERTY_SEED=${SEED} REPLICATED_COMMANDS=${COMMANDS} npx vitest
 const CLIENTS = 4;
 const PIPELINE = pipelines(20);
 /**
- * Distances that a Redis replica recomputes may differ in their last digit (docs/guide/replication.md). Also, Redis 7.0
- * does not replicate the key that BITFIELD creates before OVERFLOW FAIL rejects the write.
+ * Filters out two commands when Redis is the master. With STOREDIST, distances that a replica recomputes may differ in
+ * their last digit (docs/guide/replication.md). With BITFIELD, Redis 7.0 does not replicate the key that is created
+ * before OVERFLOW FAIL rejects the write.
  */
 const STOCK_PIPELINE = PIPELINE.map((commands) =>
   commands.filter((words) => !words.includes('STOREDIST') && !words.includes('FAIL')),
@@ -39,8 +40,8 @@ const CHAINS: [string, readonly ServerCommand[]][] = [
 ];
 
 /**
- * The digest covers only whether a key has an expiry, not its value. Skein caps expiry times at 2^53 ms
- * (docs/guide/differences.md).
+ * A script that lists all expiry times, because the digest covers only whether a key has one. Times are capped at 2^53
+ * ms, as Skein caps them (docs/guide/differences.md).
  */
 const EXPIRIES = `local found = {}
 for _, db in ipairs(ARGV) do
@@ -104,7 +105,9 @@ async function differences(master: RespClient, replica: RespClient, sent: Words[
  */
 const OVERFLOWED_COUNT = /== CRITICAL == .* to its master: 'value for ENTRIESREAD must be positive or -1'/g;
 
-/** Rereads the master on each attempt too, because its keys keep expiring. */
+/**
+ * Waits until the replica's state equals the master's. Each attempt also rereads the master, whose keys keep expiring.
+ */
 async function expectSameState(master: RespClient, replica: RespClient, sent: Words[][]): Promise<void> {
   const states = () => Promise.all([stateOf(master), stateOf(replica)]);
   try {

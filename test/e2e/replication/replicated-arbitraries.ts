@@ -1,6 +1,6 @@
 /**
- * Random commands for a master: those of the differential tests, and those whose effects a replica cannot work out by
- * itself.
+ * Random commands for a master: the commands of the differential tests, plus commands whose effects a replica cannot
+ * derive by itself.
  */
 import fc from 'fast-check';
 import { fromRows, key, oneOf, type Words, word } from '../differential/arbitrary-parts.ts';
@@ -9,7 +9,7 @@ import { SORTS } from '../differential/sort-arbitraries.ts';
 
 export const DATABASES = ['0', '1', '2', '15'];
 
-/** Runs the commands in `args`. Each is preceded by its word count. */
+/** Lua code that runs the commands in `args`. Each command is preceded by its argument count. */
 const RUN_ALL = `local at = 1
 while at <= #args do
   redis.pcall(unpack(args, at + 1, at + args[at]))
@@ -41,7 +41,7 @@ const byTimeOrChance = fromRows([
 ]);
 
 const plain: fc.Arbitrary<Words> = fc.oneof(
-  // With many large values, the digests would take most of the time.
+  // Prefer short commands: with many large values, computing digests would take most of the test's time.
   { weight: 150, arbitrary: ANY_COMMAND.filter((words) => words.length < 100) },
   { weight: 30, arbitrary: ANY_COMMAND },
   { weight: 12, arbitrary: byTimeOrChance },

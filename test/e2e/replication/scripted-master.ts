@@ -95,7 +95,7 @@ export class ScriptedLink {
 }
 
 export class ScriptedMaster {
-  /** If it is set, HELLO names a Redis of this version. */
+  /** If not empty, the reply to HELLO identifies this master as Redis of this version. */
   version = '';
   private readonly server = net.createServer({ noDelay: true }, (socket) => this.serve(new ScriptedLink(socket)));
   private readonly waiting: ScriptedLink[] = [];

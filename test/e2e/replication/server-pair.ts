@@ -126,7 +126,7 @@ export class ServerPair<L extends Link = Link> {
     await this.master.write(Array((2 * BACKLOG_BYTES) / BALLAST.length).fill('filler'));
   }
 
-  /** Promotes the replica. The old master does not learn of it until `attach`. */
+  /** Promotes the replica and swaps `master` and `replica`. The old master keeps its role until `attach` is called. */
   async promote(): Promise<void> {
     const { admin } = this.replica;
     // The replica may reject the command while it is loading.

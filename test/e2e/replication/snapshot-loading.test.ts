@@ -1,6 +1,6 @@
 /**
- * How a replica loads the snapshot of its master: what clients see meanwhile, and what is left after a failure or a
- * crash.
+ * Tests how a replica loads its master's snapshot: what clients see during the load, and which data remains after a
+ * failure or a crash.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

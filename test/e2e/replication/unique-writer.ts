@@ -22,7 +22,7 @@ export type Promised = 'answered' | 'replicated' | 'none';
 export class UniqueWriter {
   /** The keys are in different shards, even if there are only two. */
   readonly keys: readonly string[];
-  /** These fields count values. */
+  /** The number of values acknowledged by the master (`answered`) and by a replica (`replicated`). */
   answered = 0;
   replicated = 0;
   private sent = 0;
@@ -67,8 +67,8 @@ export class UniqueWriter {
   }
 
   /**
-   * Throws unless both lists hold the same prefix of what was sent, with all guaranteed values. Returns how many
-   * acknowledged values they lack.
+   * Throws unless both lists contain the same prefix of the sent values, including all values guaranteed by `promised`.
+   * Returns how many acknowledged values are missing.
    */
   async check(client: RespClient, promised: Promised): Promise<number> {
     const { name } = this;

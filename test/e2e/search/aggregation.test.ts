@@ -31,7 +31,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([servers.removeAll(), group.removeAll()]));
 
-/** Runs the words of a line, in which `~` stands for a blank inside of a word. */
+/** Splits a line at spaces and runs it as a command. `~` stands for a space inside an argument. */
 const call = (line: string, on = client): Promise<Reply> =>
   on.call(...line.split(' ').map((word) => word.replaceAll('~', ' ')));
 

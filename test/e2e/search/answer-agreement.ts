@@ -1,4 +1,4 @@
-/** Reads the answers of Redis Stack that the valkey-search project has recorded, and compares replies with them. */
+/** Reads the Redis Stack replies that the valkey-search project recorded, and compares Skein's replies with them. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -10,7 +10,7 @@ export const ANSWERS = outsideData('search-answers');
 
 export interface Answer {
   readonly command: string[];
-  /** It is missing if Redis has answered with an error. */
+  /** Undefined if Redis replied with an error. */
   readonly reply?: Reply[];
 }
 
@@ -34,7 +34,10 @@ export function readDataSets(file: string): DataSet[] {
 
 type Row = Map<string, Reply>;
 
-/** Redis computes distances with 32 bits, so they may differ a little. Every other value must have the same text. */
+/**
+ * Matches the names of distance fields. Redis computes distances as 32-bit floats, so they are compared with a
+ * tolerance. All other values must match exactly.
+ */
 const DISTANCE = /^(__\w+_score|VECTORDISTANCE)$/;
 const TOLERANCE = 1e-5;
 
@@ -44,7 +47,7 @@ function inGroups(items: Reply[], size: number): Reply[][] {
 
 const rowOf = (fields: Reply): Row => new Map(inGroups(fields as Reply[], 2) as [string, Reply][]);
 
-/** `words` is the command in capitals. */
+/** Splits a reply into rows. `words` contains the command's arguments in upper case. */
 function rowsOf(words: string[], [, ...items]: Reply[]): Row[] {
   if (words[0] !== 'FT.SEARCH') return items.map(rowOf);
   return inGroups(items, words.includes('WITHSORTKEYS') ? 3 : 2).map((hit) =>
@@ -52,7 +55,7 @@ function rowsOf(words: string[], [, ...items]: Reply[]): Row[] {
   );
 }
 
-/** The elements of TOLIST have no order. */
+/** Serializes a value for comparison. Arrays are sorted, because the elements of TOLIST have no defined order. */
 const textOf = (value: Reply | undefined): string => JSON.stringify(Array.isArray(value) ? value.toSorted() : value);
 
 function valuesAgree(name: string, ours: Reply | undefined, theirs: Reply | undefined): boolean {
@@ -73,7 +76,7 @@ export function differenceOf(answer: Answer, reply: Reply): string | null {
   const kind = firstDifference(answer, reply);
   const quotientAt = answer.command.findIndex((word) => /^\S+\/\S+$/.test(word));
   if (kind !== 'other rows' || quotientAt < 0) return kind;
-  // The words behind the expression are AS and the name of its result.
+  // The arguments after the expression are AS and the name of the result.
   const name = answer.command[quotientAt + 2];
   const withoutInfinity = (rows: Reply[]): Reply[] =>
     rows.map((row) =>
@@ -101,7 +104,7 @@ function firstDifference({ command, reply: recorded }: Answer, reply: Reply): st
   const sortAt = words.indexOf('SORTBY');
   const sortedBy = sortAt < 0 ? '' : command[sortAt + (isSearch ? 1 : 2)].replace('@', '');
   if (ours.some((row, i) => !valuesAgree(sortedBy, row.get(sortedBy), theirs[i].get(sortedBy)))) return 'another order';
-  // A search that sorts by a field that it does not return shows its order only by the keys.
+  // Also compare the keys: if a search sorts by a field that it does not return, only the keys reveal the order.
   if (isSearch && sortAt >= 0 && ours.some((row, i) => !valuesAgree('', row.get('the key'), theirs[i].get('the key'))))
     return 'another order';
   for (const row of ours) {

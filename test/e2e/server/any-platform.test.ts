@@ -1,6 +1,6 @@
 /**
- * What differs between systems and processors, in few starts of a server. test/platforms/short-run.sh also runs it
- * under Wine and on an emulated arm64.
+ * Covers behaviour that differs between operating systems and processors, with few server starts.
+ * test/platforms/short-run.sh also runs this file under Wine and on emulated arm64.
  */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -41,7 +41,7 @@ test('two workers count in an empty appendonlydir, through a rewrite and a kill'
 });
 
 test('the library saves while the snapshot is read, and loads a successor that a crash has left', async () => {
-  // It is a program of its own, so that an emulator can run it.
+  // Use the library in a separate process, so that an emulator can run it.
   const program = `
     const fs = require('node:fs'), [library, dir] = process.argv.slice(1), path = dir + '/dump.rdb';
     const start = () => require(library).createServer({ dir, port: false, appendonly: false });

@@ -119,7 +119,8 @@ describeSkein('an endless script', () => {
     const [browser, killer] = [await server.connect(), await server.connect()];
     const { reply } = await busy(server, 'EVAL', LOOP, '0');
     browser.send('GET / HTTP/1.1\r\nHost: x\r\nSCRIPT KILL\r\n');
-    // After the first reply the request has been read. After the second it would have killed the script.
+    // Two round trips are needed: after the first, the server has read the HTTP request; after the second, it would
+    // have executed SCRIPT KILL.
     for (let i = 0; i < 2; i++) expect(await text(killer, 'PING')).toMatch(/^BUSY/);
     expect(await text(killer, 'SCRIPT', 'KILL')).toBe('"OK"');
     await reply;

@@ -1,6 +1,6 @@
 /**
- * A build in the cache has the sources that its name stands for. shipped-package.test.ts shows the same through `skein`
- * in a clone.
+ * Checks that a cached build was made from exactly the sources that its cache key identifies. shipped-package.test.ts
+ * checks the same through `skein` in a clone.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';

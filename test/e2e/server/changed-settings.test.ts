@@ -1,4 +1,4 @@
-/** A CONFIG SET that is accepted takes effect, or the log says that it does not. */
+/** Checks that an accepted CONFIG SET either takes effect or logs that it has none. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -20,7 +20,7 @@ let clocks = 0;
 afterEach(() => Promise.all([servers.removeAll(), ...groups.splice(0).map((group) => group.removeAll())]));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-/** The system clock of the servers that are started with `start`. */
+/** Controls the system clock of the servers that are started with the options in `start`. */
 class ShiftedClock {
   private readonly path = join(directory, `shift-${clocks++}`);
   readonly start = {
@@ -42,7 +42,9 @@ function start(clock: ShiftedClock, options: Options = {}) {
   return servers.start({ command: SKEIN, options, skeinOptions, ...clock.start });
 }
 
-/** Writes a lock and a hash field that last 200 ms, and waits until `readers` find them gone. */
+/**
+ * Writes a key and a hash field with a TTL of 200 ms, and waits until both have expired for `writer` and all `readers`.
+ */
 async function expectPunctualExpiry(writer: RespClient, readers: RespClient[] = [writer]): Promise<void> {
   await writer.must('SET', 'lock', 'me', 'PX', 200);
   await writer.must('HSETEX', 'hash', 'PX', 200, 'FIELDS', 1, 'field', 'v');
@@ -51,8 +53,8 @@ async function expectPunctualExpiry(writer: RespClient, readers: RespClient[] = 
 }
 
 /**
- * Writes KEYS keys that last an hour, and leaves them expired but not deleted by a clock that was a year ahead for one
- * command.
+ * Writes KEYS keys with a TTL of one hour, then sets the clock a year ahead for one command. The keys are left expired
+ * but not yet deleted.
  */
 async function expireByWrongClock(client: RespClient, clock: ShiftedClock): Promise<void> {
   const fill = "for i = ARGV[1], ARGV[1] + 9999 do redis.call('SET', 'old:' .. i, 'v', 'EX', 3600) end";

@@ -1,6 +1,6 @@
 /**
- * Servers commit memory as they need it, and live when the system refuses more. Like Windows, `prlimit --data` counts
- * what may be written, whether it has been or not.
+ * Checks that servers commit memory on demand, and keep running when the system denies more. Like Windows's commit
+ * limit, `prlimit --data` counts all writable memory, whether or not it has been touched.
  */
 import { join } from 'node:path';
 import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
@@ -37,7 +37,10 @@ async function start(options: Options = {}, limits: string[] = []): Promise<Serv
 const textOf = (n: number): string => `${n} `.padEnd(20_000, `${n} `);
 const errorOf = (reply: unknown): string => (reply instanceof ReplyError ? reply.message : '');
 
-/** Writes through all clients at once until nearly every write is refused. Returns the numbers of the stored keys. */
+/**
+ * Writes through all clients concurrently until nearly every write fails with OOM. Returns the numbers of the stored
+ * keys.
+ */
 async function fillUp(clients: readonly RespClient[]): Promise<number[]> {
   const stored: number[] = [];
   let next = 0;
@@ -57,7 +60,7 @@ async function fillUp(clients: readonly RespClient[]): Promise<number[]> {
   return stored;
 }
 
-/** Adds 60 MB of members, in requests that leave no long buffers behind. */
+/** Adds 60 MB of members to a set, in small requests, so that the server retains no large input buffers. */
 async function addMembers(client: RespClient, key: string): Promise<void> {
   for (let n = 0; n < MEMBERS; n += 10)
     await client.must('SADD', key, ...Array.from({ length: 10 }, (_, i) => textOf(n + i)));
@@ -149,7 +152,7 @@ describeWith(['prlimit'], 'under a limit', () => {
       [['SPOP', 'set', MEMBERS - 1]],
       [['GETDEL', 'old']],
       [['MULTI'], ['INCR', 'n'], ['GET', 'long'], ['EXEC']],
-      // The buffer is full in the middle of a short reply, so it has no space for an error either.
+      // Here the reply buffer fills up in the middle of a short reply, which leaves no space even for an error.
       [['MULTI'], ['INCR', 'n'], ...ranges(62, 64_000), ...ranges(8000, 30), ['EXEC']],
     ];
     for (const commands of writes) {
@@ -242,7 +245,7 @@ describeWith(['prlimit'], 'under a limit', () => {
     allowMore(server, 450 * MIB);
     const stored = await fillUp([client]);
     await client.must('DEL', ...stored.splice(0, stored.length / 4));
-    // Writes wait for a snapshot only between operations.
+    // Modify all keys in one transaction, because writes can wait for the snapshot only between operations.
     const changeAll = [['MULTI'], ...stored.map((n) => ['SETRANGE', n, 0, 'x']), ['EXEC']];
     expect(await rewrite(client, async () => void (await client.pipeline(changeAll)))).toBe('err');
     expect(server.log()).toContain('Out of memory for the old bytes');

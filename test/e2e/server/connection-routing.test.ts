@@ -1,4 +1,4 @@
-/** Which worker serves a connection, and what a connection keeps when it moves. */
+/** Tests which worker serves a connection, and which state a connection keeps when it moves to another worker. */
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
@@ -10,14 +10,14 @@ import { waitUntil } from '../../support/wait-until.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** The other tests of a run keep the cores busy. */
+/** Makes the server always see idle cores, because other tests in the same run keep the real cores busy. */
 const IDLE_CORES = {
   file: 'src/env/idle-cores.ts',
   text: 'if (before === null) return { idle: 0, own: 0 };',
   replacement: 'return { idle: 4, own: 4 };',
 };
 
-/** `admin` uses the Unix socket, so it never moves. */
+/** Starts a server. The `admin` client uses the Unix socket, so it never moves between workers. */
 async function start(options: Options = {}, other: Partial<StartOptions> = {}) {
   const threads = { workers: 2, 'min-workers': 2 };
   const skeinOptions = { ...threads, shards: 2, 'enable-debug-command': 'yes', unixsocket: 'admin.sock', ...options };
@@ -95,7 +95,8 @@ test('a connection moves only when it has no state tied to its worker', async ()
   partial.send('PING\r\n*1\r\n$4\r\nPI');
   await partial.nextReply();
   await reaches('blocked_clients', 1);
-  // There is one plain client on each worker. Once these have moved, the others have had their chance.
+  // Add one stateless client on each worker. Once both have moved, each worker has also tried to move its other
+  // clients.
   const plain = [await clientAfter(server), await clientAfter(server)];
   await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
   await reaches('connection_moves', 2);
@@ -130,7 +131,8 @@ test('clients that are killed or disconnect during a move are not counted any mo
 
 test('connections move to the owners of their keys', async () => {
   const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot', 'cross-shard': 'ring' });
-  // The first client is on worker 0, and key a is in shard 1.
+  // Each client starts on the worker that does not own its key: the first client is on worker 0, and key `a` is in
+  // shard 1.
   const work: [RespClient, Command[]][] = [];
   for (const key of ['a', 'b']) work.push([await clientAfter(server), new Array(32).fill(['INCR', key])]);
   await work[0][0].must('INCR', 'a');
@@ -183,7 +185,8 @@ test('with the default routing, load moves connections, and a busy latch sends c
   const options = { save: '', appendonly: 'no' };
   const { server, admin, info } = await start({}, { ...planted([IDLE_CORES]), hasDefaults: true, options });
   expect(await admin.must('CONFIG', 'GET', 'connection-routing')).toEqual(['connection-routing', 'slot']);
-  // Counting these bits holds a latch for longer than another worker spins. The two keys have different owners.
+  // BITCOUNT on these bitmaps holds a latch for longer than another worker spins for it. Different workers own the two
+  // keys.
   for (const key of ['a', 'b']) await admin.must('SETBIT', key, 2 ** 25, 1);
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
   const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];

@@ -1,4 +1,4 @@
-/** A server in the background, and what an operator sees of it: pid file, socket and log. */
+/** Tests `daemonize yes` and what an operator sees of the daemon: pid file, Unix socket and log. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ afterAll(() => {
 
 test('the command returns when the server listens, or says why it does not', async () => {
   const port = await freePort();
-  // Only root may give a file to a group of which it is no member.
+  // Only root may assign a file to a group that it is not a member of.
   const [group, gid] = process.getuid!() === 0 ? ['daemon', 1] : [process.getgid!(), process.getgid!()];
   const config = [
     ...['daemonize yes', `port ${port}`, 'bind 127.0.0.1', `dir ${directory}`, 'save ""', 'workers 1'],

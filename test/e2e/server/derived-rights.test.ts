@@ -1,4 +1,7 @@
-/** What the server derives from a key is visible only to users who may see that key. */
+/**
+ * Checks that data derived from a key, such as its history or its invalidation messages, is visible only to users who
+ * may access that key.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sessionKey } from '../../../src/storage/keyspace/own-keys.ts';
 import type { RespClient } from '../../support/resp-client.ts';

@@ -1,6 +1,6 @@
 /**
- * What a new user does first, with nothing but Node.js: the program of the README with its default settings, and the
- * built library. The client is ioredis.
+ * Tests a new user's first steps with only Node.js installed: the README's server command with default settings, and
+ * the built library. The client is ioredis.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -64,7 +64,7 @@ test('a replica gets the keys of its master and follows its writes', async () =>
 test('a Raft group loses its leader and no acknowledged write', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = { 'raft-peers': ports.map((port) => `127.0.0.1:${port}`).join(',') };
-  // Beside other tests the default timeout can cause an election in the middle of the writes.
+  // Raise the election timeout: under the load of other tests, the default can trigger an election during the writes.
   const options = { ...peers, 'raft-election-timeout': CALM['raft-election-timeout'] };
   const members = await Promise.all(ports.map((port) => start(options, port)));
   const leaderOf = async (among: ServerProcess[]): Promise<ServerProcess> => {

@@ -1,4 +1,7 @@
-/** Helpers of the background thread write the files of a rewrite side by side, and sync while a snapshot runs. */
+/**
+ * Checks that helper threads write the files of an AOF rewrite in parallel with the background thread, and that syncs
+ * continue during a snapshot.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +17,7 @@ afterEach(() => servers.removeAll());
 
 const SHARDS = 4;
 const SMALL_KEYS = 200;
-/** This much data gets one helper. */
+/** Enough data for a rewrite to use one helper thread. */
 const LARGE_BYTES = 130 * 2 ** 20;
 const FOR_EVER_MICROS = 1e9;
 const ANY_SIZE: Plant = {
@@ -23,7 +26,10 @@ const ANY_SIZE: Plant = {
   replacement: 'BYTES_PER_HELPER = 1',
 };
 
-/** Starts a server that has two workers to spare. Without plants it gets enough data for a helper. */
+/**
+ * Starts a server with three workers, two of them spare. Without plants, it is filled with enough data for one helper
+ * thread.
+ */
 async function start(plants: readonly Plant[] = [], options: Options = {}) {
   const server = await servers.start({
     ...planted(plants),
@@ -52,7 +58,7 @@ async function start(plants: readonly Plant[] = [], options: Options = {}) {
       await waitUntil('the rewrite', async () => (await infoNumber(client, 'aof_rewrite_in_progress')) === 0);
       return /aof_last_bgrewrite_status:(\w+)/.exec(String(await client.must('INFO', 'persistence')))![1];
     },
-    /** Changes all small keys, ends the server by `end`, and expects the same data after a restart. */
+    /** Modifies all small keys, terminates the server by calling `end`, and expects the same data after a restart. */
     async expectKept(end: () => Promise<unknown>): Promise<void> {
       await client.pipeline(Array.from({ length: SMALL_KEYS }, (_, n) => ['INCR', `k${n}`]));
       const digest = await client.must('DEBUG', 'DIGEST');
@@ -64,7 +70,7 @@ async function start(plants: readonly Plant[] = [], options: Options = {}) {
 }
 
 function threadNames(pid: number): string[] {
-  // A thread may end between the listing and the read, which `cat` survives.
+  // Use `cat`, which continues if a thread exits between the directory listing and the read.
   return spawnSync('sh', ['-c', `cat /proc/${pid}/task/*/comm`], { encoding: 'utf8' }).stdout.split('\n');
 }
 
@@ -72,7 +78,8 @@ describeSkein('helper threads', () => {
   test('write files at the same time, and end with the rewrite', async () => {
     const { server, delay, holdRewrite, outcome, expectKept } = await start();
     await holdRewrite(2);
-    // The threads that sync the journal may start meanwhile, and so may libuv's pool, which closes the old files.
+    // Do not count the threads that sync the AOF or libuv's pool, which closes the old files. Both may start in the
+    // meantime.
     const threads = () => threadNames(server.pid).filter((name) => !/^(skein|libuv)-/.test(name)).length;
     const withHelper = threads();
     await expectKept(async () => {
@@ -109,7 +116,7 @@ describeSkein('helper threads', () => {
     rmSync(obstacle, { recursive: true });
     expect([files('*.base.*'), files('temp-*')]).toEqual([bases, []]);
     await delay(0);
-    // A shard whose snapshot was not released could not begin another one.
+    // This second rewrite checks that every shard released its snapshot; otherwise the shard could not start another.
     await client.must('BGREWRITEAOF');
     expect(await outcome()).toBe('ok');
     await expectKept(() => server.kill());

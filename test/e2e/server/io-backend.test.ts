@@ -1,7 +1,7 @@
 /**
- * Every byte reaches the right side once and in order, however clients send, read and leave. The tests run on the
- * transport that `io-backend auto` chooses: test/support/node-versions.ts runs them on versions of Node.js without
- * io_uring, too.
+ * Checks that every byte reaches the right peer exactly once and in order, however clients send, read and disconnect.
+ * The tests use the transport that `io-backend auto` selects; test/support/node-versions.ts also runs them on Node.js
+ * versions without io_uring.
  */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
@@ -29,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** The lengths lie around the sizes at which the transport changes its way. */
+/** These lengths straddle the size thresholds at which the transport switches to another code path. */
 const LENGTHS = [1, 40, 2000, 2112, 4300, 8100, 8300, 70_000];
 
 function textsOf(client: number, count: number): string[] {
@@ -47,7 +47,7 @@ test('io-backend uring either is in use or refuses to start, and auto agrees wit
   );
   const works = await other.ready();
   if (!works) expect(other.log()).toContain('io-backend uring is not possible: ');
-  // Only the system may be in the way of a Node.js that has node:ffi.
+  // If Node.js provides node:ffi, only the operating system can be the reason that io_uring is unavailable.
   const hasFfi = (await infoNumber(admin, 'mem_returns_pages')) === 1;
   if (!works && hasFfi) expect(other.log()).toContain('seccomp');
   expect(await admin.must('INFO', 'server')).toContain(`io_backend:${works ? 'uring' : 'node'}\r`);
@@ -90,7 +90,7 @@ test('short replies keep their order when the client stops reading and the kerne
   client.pause();
   const replies: Promise<Buffer>[] = [];
   const isBackedUp = async () => /omem=\d{6}/.test(String(await admin.must('CLIENT', 'LIST')));
-  // Each round trip of the other client separates two writes to this one.
+  // Each round trip of `admin` in isBackedUp() makes the server send the next replies to `client` in a separate write.
   for (let more = 3; more > 0; more -= +(await isBackedUp()))
     replies.push(
       ...client.pipelineEach([
@@ -108,7 +108,8 @@ test('short replies keep their order when the client stops reading and the kerne
 
 test('input that arrives during a slow script is answered in order', async () => {
   const [runner, ...others] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
-  // Older versions of Node.js cannot give a connection to a worker that runs a script.
+  // Make sure that all clients are connected first: older Node.js versions cannot pass a connection to a worker that is
+  // running a script.
   for (const client of others) await client.must('PING');
   const script = runner.call('EVAL', 'while true do end', 0);
   await waitUntil('the script is slow', async () => String(await admin.callRaw(['GET', 'any'])).includes('BUSY'));

@@ -1,4 +1,7 @@
-/** The first snapshot of a large data set prefaults memory and starts the background thread before its cut. */
+/**
+ * Tests the first snapshot of a large data set, which prefaults memory and starts the background thread before the
+ * snapshot point.
+ */
 import { afterAll, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

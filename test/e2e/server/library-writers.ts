@@ -1,5 +1,6 @@
 /**
- * Client libraries that add numbers to sets until they are stopped. Each has its own set, and continues after an error.
+ * Writers that use real client libraries to add numbers to sets until they are stopped. Each writer uses its own set,
+ * and continues after an error.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';

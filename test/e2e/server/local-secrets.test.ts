@@ -107,7 +107,7 @@ test('ACL SAVE creates the target of a dangling link, and keeps the links', asyn
 });
 
 /**
- * Returns the modes of the files below `home`, each once and in octal. The file with the settings is the test's own.
+ * Returns the distinct modes of the files below `home`, in octal. server.conf is skipped, because the test creates it.
  */
 function modesIn(home: string): string[] {
   const names = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((name) => name !== 'server.conf');

@@ -1,5 +1,5 @@
 /**
- * Runs embedded servers at once. Each stores a value by a script, and every other one has a journal.
+ * Runs many embedded servers in one process. Each stores a value through a script, and every second server uses an AOF.
  *
  *   node many-servers.cjs PACKAGE_FILE SERVERS
  */

@@ -35,7 +35,9 @@ async function setRules(client: RespClient, rules: string): Promise<void> {
   await client.must('CONFIG', 'SET', 'memory-rule', rules);
 }
 
-/** Writes strings, and lists that move between the rules. */
+/**
+ * Writes strings and lists, and moves list elements and whole lists between keys that belong to different memory rules.
+ */
 async function write(client: RespClient, number: number): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     await client.must('SELECT', round % 2);

@@ -1,4 +1,7 @@
-/** The configurations of Redis 8 and Redis Stack start a server, whose log says what has no effect. */
+/**
+ * Checks that the server starts with the module directives of Redis 8 and Redis Stack configurations, and logs which of
+ * them have no effect.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';

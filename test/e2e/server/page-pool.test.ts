@@ -1,6 +1,6 @@
 /**
- * Memory that one shard or journal frees serves the others, goes back to the system where Node.js can do that, and fits
- * a small address space.
+ * Checks that memory freed by one shard or journal is reused by the others, is returned to the operating system if the
+ * Node.js version allows it, and fits into a small address space.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -21,7 +21,10 @@ async function start(appendonly: string) {
   return { server, client: await server.connect() };
 }
 
-/** Makes strings of 4 MiB in the shard of `tag`. Their records are short, and they pass through no buffer. */
+/**
+ * Creates 4 MiB strings in the shard of `tag`, and returns their keys. SETRANGE keeps the journal records short and
+ * needs no large input buffer.
+ */
 async function fill(client: RespClient, tag: string, mebibytes: number): Promise<string[]> {
   const keys = Array.from({ length: mebibytes / 4 }, (_, n) => `{${tag}}${n}`);
   for (const key of keys) await client.must('SETRANGE', key, 4 * MIB - 100, 'x');

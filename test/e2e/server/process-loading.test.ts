@@ -15,8 +15,8 @@ afterEach(() => servers.removeAll());
 
 const CLEAN = { code: 0, signal: null };
 /**
- * Loading this many keys slowly takes longer than a test waits for an exit, so a server that finishes the load first
- * fails.
+ * With key-load-delay, loading this many keys takes longer than a test waits for an exit. So the test fails if the
+ * server finishes loading before it exits.
  */
 const MANY_KEYS = 6000;
 const START: StartOptions = {

@@ -16,7 +16,7 @@ const AOF: StartOptions = { command, options: { appendonly: 'yes' }, skeinOption
 
 describeSkein('a server that cannot start itself again', () => {
   test('says so, and serves', async () => {
-    // A directory passes for executable, so it is the call itself that fails.
+    // Set execPath to a directory. It passes the check for execute permission, so the execve call itself fails.
     const nodeOptions = ['--import', 'data:text/javascript,process.execPath="/"'];
     const server = await servers.start({ command, nodeOptions, startsOver: true });
     expect(server.log()).toMatch(/Skein goes on without starting over: .*EACCES/);
@@ -97,7 +97,7 @@ describeSkein('startup fails', () => {
     const first = await servers.start(AOF);
     await (await first.connect()).must('SET', 'k', 'v');
     const path = lastIncrement(first.directory, 0);
-    // This is how a write in progress looks to another process.
+    // Append a partial batch header, which is how a write in progress looks to another process.
     appendFileSync(path, '#SKEIN-B');
     const before = readFileSync(path);
     const lines = await refusal({ directory: first.directory, port: first.port });

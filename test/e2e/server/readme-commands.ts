@@ -1,6 +1,4 @@
-/**
- * Runs the commands of the README as they are written, in a network namespace of their own, where their ports are free.
- */
+/** Runs the README's commands verbatim in a separate network namespace, where their ports are free. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -10,7 +8,7 @@ import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 
 const README = readFileSync(join(PROJECT_DIRECTORY, 'README.md'), 'utf8');
 const IS_SERVER = /^(npm start|npx skein)( --|$)/;
-/** The namespace of processes ends all servers with the shell. */
+/** Options for `unshare`. The PID namespace ensures that all servers are killed when the shell exits. */
 const ISOLATED = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 export const canIsolateNetwork = (): boolean =>
@@ -18,21 +16,21 @@ export const canIsolateNetwork = (): boolean =>
 
 export const readmeProgram = (): string => /^```js\n(.*?)^```$/ms.exec(README)![1];
 
-/** Returns the lines of the shell blocks, and the commands in the text. */
+/** Returns the README's commands: the lines of its shell blocks and the inline `npm` and `npx` commands. */
 function readmeCommands(isClone: boolean): string[] {
   const found = [...README.matchAll(/^```sh\n(.*?)^```$|`(np[mx] [^`]*)`/gms)];
   const lines = found.flatMap(([, block, inText]) => (block ?? inText).split('\n'));
   return (
     lines
       .map((line) => line.replace(/(^|\s+)#.*/, ''))
-      // The packages are installed and built already, and CI runs the tests. The text names `npx skein` alone only to
-      // warn of it.
+      // Skip installation and tests: the packages are already installed and built, and CI runs the tests. The README
+      // mentions a bare `npx skein` only as a warning.
       .map((line) => line.replace('npm install && ', ''))
       .filter((line) => !['', 'npm install', 'npm test', 'npx skein'].includes(line))
       // The library example has a test of its own.
       .filter((line) => !line.endsWith(' example.mjs'))
       .map((line) => (isClone ? line : line.replace(/^npm start( --(?= ))?/, 'npx skein')))
-      // A whole run takes three minutes. A short one has a test of its own.
+      // Use --machine, because a full tuning run takes three minutes. Another test covers a short run.
       .map((line) => (line === 'npx skein tune' ? `${line} --machine` : line))
   );
 }
@@ -44,7 +42,7 @@ export async function runReadmeCommands(cwd: string, scratch: string, isClone: b
     PATH: `${dirname(process.execPath)}:${process.env['PATH']}`,
     HOME: scratch,
     TMPDIR: scratch,
-    // npm must never fetch the other package that is called skein.
+    // Keep npm offline, so that it never fetches the unrelated registry package named skein.
     npm_config_offline: 'true',
     npm_config_update_notifier: 'false',
     SKEIN_HUGE_PAGES: 'no',
@@ -53,7 +51,7 @@ export async function runReadmeCommands(cwd: string, scratch: string, isClone: b
   const closed = once(shell, 'close');
   let output = '';
   for (const stream of [shell.stdout, shell.stderr]) stream.on('data', (chunk) => (output += chunk));
-  // If the shell has ended, `until` reports it.
+  // Ignore write errors: if the shell has exited, `until` reports it.
   shell.stdin.on('error', () => {});
   const count = (text: string): number => output.split(text).length - 1;
   const until = (what: string, holds: () => boolean): Promise<void> =>
@@ -63,11 +61,11 @@ export async function runReadmeCommands(cwd: string, scratch: string, isClone: b
         if (shell.exitCode !== null || count('A server has ended') > shutdowns) throw new Error(`failed: ${what}`);
         return holds();
       },
-      // Three servers start at once, without compiled code.
+      // Allow extra time: three servers start at once with an empty compile cache.
       6 * TIMEOUT_MS,
     );
   let [servers, replicas, others, shutdowns] = [0, 0, 0, 0];
-  // A replica answers LOADING while it takes the data of its master.
+  // Also wait for the replicas' full sync, during which they reply with LOADING.
   const allReady = () =>
     until(
       'the servers',

@@ -1,4 +1,7 @@
-/** A buffer that the system refuses ends one command or one connection, visibly. It never leaves a gap in a stream. */
+/**
+ * Checks that a failed buffer allocation visibly fails one command or closes one connection, and never silently drops
+ * bytes from a stream.
+ */
 import { afterEach, expect, onTestFailed, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -12,12 +15,13 @@ import { ask, RaftGroup } from '../raft/raft-group.ts';
 
 const MIB = 2 ** 20;
 /**
- * Below 72 MiB of room, every buffer of 8 MiB or more is refused. Shorter buffers take up to about 40 MiB before V8
- * collects them. This value lies in the middle, because a collection can also add to the room.
+ * The additional memory that the tests allow the server. With less than 72 MiB available, every buffer of 8 MiB or more
+ * is denied. Smaller buffers use up to about 40 MiB before V8 collects them. This value is midway between the two,
+ * because a garbage collection can also increase the available memory.
  */
 const ROOM_BYTES = 56 * MIB;
 const OOM = errorLike(/^OOM /);
-/** A value whose bytes are commands. */
+/** A value that consists of RESP commands, which would be executed if the parser lost its position in the stream. */
 const HOSTILE = Buffer.alloc(20 * MIB, frame(['SET', 'injected', 'yes']));
 const servers = new ServerGroup();
 const group = new RaftGroup();
@@ -83,7 +87,8 @@ describeWith(['prlimit'], 'without memory', () => {
   test('commands that need a long buffer get OOM, and the keys stay', async () => {
     const [{ server, client }, target] = await Promise.all([start(), start()]);
     await client.must('SETRANGE', 'long', 100 * MIB, 'x');
-    // WATCH commits the table in which MIGRATE locks the key, so that MIGRATE gets as far as the payload.
+    // WATCH commits the memory of the table in which MIGRATE locks the key, so that MIGRATE later fails only at
+    // allocating the payload.
     await client.pipeline([['WATCH', 'long'], ['UNWATCH']]);
     allowMore(server, ROOM_BYTES);
     expect(await client.call('DUMP', 'long')).toEqual(OOM);
@@ -124,7 +129,7 @@ describeWith(['prlimit'], 'without memory', () => {
     const count: Command = ['FT.SEARCH', 'i', '*', 'LIMIT', 0, 0];
     await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
     await client.must('FT.CREATE', 'i', 'SCHEMA', 'n', 'NUMERIC');
-    // Time stands still in a transaction, so the key is indexed before it expires.
+    // The clock is frozen during a transaction, so the key is indexed before it expires.
     await client.pipeline([['MULTI'], ['HSET', key, 'n', 1], ['PEXPIRE', key, 1], count, ['EXEC']]);
     allowMore(server, ROOM_BYTES);
     expect(await client.call(...count)).toEqual([0]);
@@ -136,8 +141,8 @@ describeWith(['prlimit'], 'without memory', () => {
     ['a query for a long tag', ['FT.SEARCH', 'i', '@t:{$p}', 'PARAMS', 2, 'p', long, 'DIALECT', 2]],
     ['a move from an unjournaled key to a long key', ['SMOVE', 'cache{a}', long, 'x']],
   ])('the server survives %s after a change', async (_, command) => {
-    // A limit that drops while a thread starts ends the process. `no` starts no sync lanes, and WAITAOF waits for the
-    // journal thread.
+    // Lowering the memory limit while a thread is starting terminates the process. `appendfsync no` starts no sync
+    // threads, and WAITAOF waits until the journal thread is running.
     const { server, client } = await start({ appendonly: 'yes', appendfsync: 'no' });
     await client.must('SET', 'first', 1);
     await client.must('WAITAOF', 1, 0, 0);

@@ -14,8 +14,8 @@ local function small(n) redis.call('HSET', 'h' .. n % 7, n, n) small(n + 1) retu
 local function large(n, ...) if n == 0 then small(1) return 1 end large(n - 1, ...) return 1 end
 large(576, unpack(values, 1, ARGV[1]))`;
 /**
- * A few calls with very long lists fill the stack. Each attempt at a command then has a little more stack than the
- * last.
+ * Fills the stack with a few calls that have very long argument lists, then attempts a command repeatedly, each time
+ * with slightly more free stack.
  */
 const FULL_STACK_OF_FEW_CALLS = `
 local values = {} for i = 1, 5000 do values[i] = i end
@@ -32,7 +32,7 @@ local function fine(...) if not pcall(fine, ...) then tries() end end
 local function coarse(...) if not pcall(coarse, ...) then fine(unpack(values)) end end
 coarse(long(200))
 return {written, errors}`;
-/** JavaScript copies a repeated string only when it is read. */
+/** Reads each string after creating it, because V8 allocates the contents of a repeated string only when it is read. */
 const FULL_HEAP = `
 local texts = {} for i = 1, 12 do texts[i] = ('x'):rep(5e8) end
 for i = 1, 12 do texts[i]:byte(-1) end`;

@@ -1,4 +1,4 @@
-/** What scripts see of the clock, and what they and their libraries write to the log. */
+/** Tests the time that scripts observe, and the log lines written by scripts and for function libraries. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';

@@ -71,7 +71,8 @@ test('INFO and /metrics count syncs only for the shard that was synced', async (
   const client = await server.connect();
   for (const key of ['a', 'b', 'a', 'b']) await client.must('INCR', key);
   expect(await shardField(client, 'keys')).toEqual(['1', '1']);
-  // A write that went to the commit log causes one more sync later, which can fall between two of these readings.
+  // Retry the check: a write that went to the commit log causes one more sync later, which can occur between two of
+  // these readings.
   await vi.waitFor(async () => {
     const syncs = await shardField(client, 'fsyncs');
     expect(syncs).toEqual(['0', expect.stringMatching(/^[2-4]$/)]);

@@ -1,6 +1,6 @@
 /**
- * Preloaded with `--import`, this shifts the system clock of all threads by the ms in the file CLOCK_SHIFT_FILE (a
- * Float64).
+ * When preloaded with `--import`, this module shifts Date.now() in all threads by the milliseconds stored as a Float64
+ * in the file CLOCK_SHIFT_FILE.
  */
 import { openSync, readSync } from 'node:fs';
 

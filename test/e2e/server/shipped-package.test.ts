@@ -1,6 +1,7 @@
 /**
  * Builds the package with `npm pack` from a copy of the sources, unpacks it with only its declared dependencies, and
- * runs it. The commands of the README run there, and in a copy that stands for a fresh clone.
+ * runs it. The README's commands are run both in that installation and in a copy of the project that simulates a fresh
+ * clone.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -74,7 +75,7 @@ describeSkein('the package', () => {
   test('has the licences of the libraries that it has copies of', () => {
     const text = readFileSync(join(installed, 'dist/THIRD-PARTY-LICENSES.txt'), 'utf8');
     for (const name of ['@orama/stemmers', 'cborg', 'preact']) expect(text).toContain(`==== ${name} `);
-    // Some libraries only refer to this text.
+    // The full Apache License must be included, because some libraries only refer to it.
     expect(text).toContain('TERMS AND CONDITIONS FOR USE, REPRODUCTION, AND DISTRIBUTION');
   });
 

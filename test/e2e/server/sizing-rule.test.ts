@@ -1,6 +1,6 @@
 /**
- * The resident size stays under the rule in docs/guide/sizing.md, while the sizes of values drift and the journal is
- * rewritten.
+ * Checks that the resident set size stays within the formula of docs/guide/sizing.md while value sizes change and the
+ * AOF is rewritten.
  */
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
@@ -45,6 +45,7 @@ test('a cache stays under the sizing rule, and the parts in INFO add up to its r
     'mem_runtime',
   ];
   expect(parts.reduce((sum, name) => sum + field(name), 0)).toBe(field('used_memory_rss'));
-  // This part is the rest, so it would hide pages that the pool has lost count of.
+  // mem_runtime is computed as the remainder, so bound it separately: it would absorb any pages that the pool fails to
+  // account for.
   expect(field('mem_runtime') / MB).toBeLessThan(RUNTIME_MB);
 });

@@ -1,4 +1,7 @@
-/** Work without a client goes on in a shard whose latch slow reads of several workers share without a gap. */
+/**
+ * Checks that background work is not starved in a shard whose latch is continuously held in shared mode by slow reads
+ * of several workers.
+ */
 import { afterEach, expect, test } from 'vitest';
 import type { Command } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';

@@ -47,7 +47,7 @@ describeSkein('the memory of a snapshot', () => {
     const server = await servers.start(start);
     const client = await server.connect();
     await fill(client);
-    // The snapshot is slow until a write waits, however slow the writers are.
+    // Keep the snapshot slow until a write has to wait, so that the test does not depend on the writers' speed.
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 20_000);
     await client.must('BGSAVE');
     let over = false;

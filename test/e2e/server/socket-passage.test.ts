@@ -50,7 +50,7 @@ describeSkein('sockets reach the workers', () => {
       const secure = await tlsClient(tlsPort);
       expect(String(await secure.call('CLIENT', 'INFO'))).toContain(` laddr=127.0.0.1:${tlsPort} `);
       const others = await Promise.all(Array.from({ length: 2 * WORKERS - 3 }, () => server.connect()));
-      // A client with a long script blocks its worker, and therefore one other client.
+      // A long script blocks its worker. With two clients per worker, that delays only one other client.
       const sleeper = others.pop()!;
       const asleep = sleeper.call('EVAL', 'local n = 0 while n < 1e9 do n = n + 1 end', 0);
       const clients = [admin, client, secure, ...others];
@@ -65,7 +65,8 @@ describeSkein('sockets reach the workers', () => {
 
     test('and INFO names the way if it is a fallback, and no other one', async () => {
       const secure = await tlsClient(tlsPort);
-      // The server may run on another Node.js than this test. Its log says which way it has found.
+      // Read the chosen method from the server's log, because the server may run on a different Node.js version than
+      // this test.
       const logged = (['descriptor', 'relay'] as const).find((one) => server.log().includes(NOTICES[one]));
       const shown = way.startsWith('the best') ? (logged ?? 'none') : way;
       for (const client of [admin, secure])

@@ -1,4 +1,7 @@
-/** Each TLS setting has its effect both through OpenSSL on io_uring and through node:tls. The first can do more. */
+/**
+ * Checks that each TLS setting takes effect with both backends: direct OpenSSL calls on io_uring, and node:tls. Some
+ * tests cover features that only the OpenSSL backend supports.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -60,7 +63,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
   });
 
   afterEach(async () => {
-    // Settings that OpenSSL refuses would be served by node:tls.
+    // Check that the backend is unchanged: the server falls back to node:tls if OpenSSL rejects a setting.
     expect(await admin.must('INFO', 'server')).toContain(`tls_backend:${backend}\r`);
     await set(...defaults);
     await waitUntil('only one client is left', async () => (await infoNumber(admin, 'connected_clients')) === 1);
@@ -74,7 +77,9 @@ describe.each(BACKENDS)('through %s', (backend) => {
     return join(server.directory, name);
   }
 
-  /** Returns what `look` sees of a connection that has been answered, or 'refused'. */
+  /**
+   * Connects and sends PING. Returns the result of `look` for the socket if the server replied, or 'refused' otherwise.
+   */
   async function seen<T>(options: tls.ConnectionOptions, look: (socket: tls.TLSSocket) => T): Promise<T | 'refused'> {
     const client = new TappedTls(port, options);
     client.socket.write('PING\r\n');
@@ -221,7 +226,8 @@ describe.each(BACKENDS)('through %s', (backend) => {
     client.raw.write(Buffer.concat(records));
     await client.closed;
     expect(client.received).toBe('+PONG\r\n');
-    // An encrypted alert has 19 bytes.
+    // The last TLS record must be the server's close_notify: a 5-byte header followed by an encrypted alert of 19
+    // bytes.
     expect([...lastRead.subarray(-24, -19)]).toEqual([CONTENT.data, 3, 3, 0, 19]);
   });
 

@@ -1,4 +1,4 @@
-/** Certificates that name users, and certificates that are renewed while the server runs. */
+/** Tests login by client certificate, and the reloading of certificates that are renewed while the server runs. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

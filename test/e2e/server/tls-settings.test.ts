@@ -64,7 +64,7 @@ describe('certificates', () => {
     expect(await certificateName()).toBe('rsa');
   });
 
-  // Redis accepts the pair, and then rejects every client.
+  // Skipped for Redis, which accepts the mismatched pair and then rejects every client.
   test.skipIf(IS_STOCK)('a key of another type than the certificate is rejected', async () => {
     expect(await set('tls-cert-file', FILES.server.cert)).toBe(refusalOf('tls-cert-file'));
   });
@@ -162,7 +162,7 @@ describe('clients', () => {
     await set('maxclients', '1000');
   });
 
-  // Redis also makes no handshake with a TLS client beyond maxclients.
+  // Like Redis, Skein closes a TLS connection beyond maxclients without a handshake.
   test('protected mode and maxclients reject TLS clients, and the server keeps running', async () => {
     const outside = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
     const host = outside.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

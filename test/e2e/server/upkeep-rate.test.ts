@@ -29,6 +29,6 @@ test('active expiry runs hz times a second', async () => {
   // The first key expires within one cycle, and each further key takes a whole cycle.
   expect(await expiries(client, 3)).toBeGreaterThan(1500);
   await client.must('CONFIG', 'SET', 'hz', '500');
-  // At the old rate this can never happen, however often it is tried.
+  // Retrying is safe: at the old rate, three expiries could never be this fast.
   await waitUntil('three expiries in less time', async () => (await expiries(client, 3)) < 1500);
 });

@@ -1,4 +1,4 @@
-/** CONFIG SET workers, and shards that change their owners. */
+/** Tests CONFIG SET workers and the transfer of shards between owning workers. */
 import { spawnSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -18,7 +18,7 @@ const EMBEDDED = `
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** `admin` is on worker 0. */
+/** Starts a server and connects `admin`, which is served by worker 0. */
 async function start(own: Options = {}, env = {}) {
   const skeinOptions = { workers: 1, shards: 4, 'enable-debug-command': 'yes', ...own };
   const server = await servers.start({ command: SKEIN, skeinOptions, env });

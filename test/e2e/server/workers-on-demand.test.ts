@@ -1,6 +1,6 @@
 /**
- * A server starts with one worker, starts more when they are needed, and ends them again. connection-routing.test.ts
- * has a busy worker.
+ * Checks that a server starts with one worker, adds workers on demand, and retires them again.
+ * connection-routing.test.ts covers the case of a busy worker.
  */
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';

@@ -39,7 +39,8 @@ async function startTarget(): Promise<{ server: ServerProcess; target: Target }>
       requirepass: PASSWORD,
       'client-output-buffer-limit': OUTPUT_LIMITS.split(' '),
       'notify-keyspace-events': 'KEA',
-      // On a busy machine any script can be slow. Others then wait for it instead of getting BUSY.
+      // On a loaded machine any script can be slow. The high threshold makes other clients wait for it instead of
+      // getting BUSY.
       'busy-reply-threshold': 600_000,
     },
     skeinOptions: { 'http-port': httpPort },
@@ -52,7 +53,7 @@ async function startTarget(): Promise<{ server: ServerProcess; target: Target }>
   return { server, target };
 }
 
-/** Returns how often the attack ran. */
+/** Runs the attack at least once, and repeats it for ATTACK_SECONDS. Returns the number of runs. */
 async function repeat(attack: Attack, target: Target, server: ServerProcess): Promise<number> {
   const end = performance.now() + SECONDS * 1000;
   let rounds = 0;

@@ -1,7 +1,7 @@
 /**
- * Inputs that once took unbounded memory or ended the process. Each attack opens its own connections, sends a bounded
- * amount, and closes them. It does not judge the replies: the tests of each limit do that. Here only the harm to others
- * counts.
+ * Inputs that used to consume unbounded memory or crash the process. Each attack opens its own connections, sends a
+ * bounded amount of data, and closes them. Replies are not checked here, because each limit has its own test; only the
+ * effect on other clients matters.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -23,7 +23,8 @@ export type Attack = (target: Target, round: number) => Promise<void>;
 
 const MB = 1 << 20;
 /**
- * A server that has stopped reading from a connection has defended itself, so the attacker gives up after this time.
+ * The attacker gives up after this time, because a server that has stopped reading from the connection has withstood
+ * the attack.
  */
 const STALL_TIMEOUT_MS = 5_000;
 const END_MARK = 'end-of-attack';
@@ -52,8 +53,8 @@ class Attacker {
   }
 
   /**
-   * Waits until the server has answered everything or has closed the connection. The error for an unknown command
-   * repeats its name.
+   * Waits until the server has replied to everything or has closed the connection. END_MARK is sent as an unknown
+   * command, whose error reply echoes its name.
    */
   async finish(): Promise<void> {
     const answered = new Promise<void>((resolve) => {

@@ -12,7 +12,7 @@ import { noiseCommand, noiseScript, TRANSFERS } from '../checkers/hunt-commands.
 import type { Roll } from '../checkers/list-append-clients.ts';
 import { CachingClient } from '../clients/caching-client.ts';
 
-/** Databases: 0 is checked after kills (write-load.ts), the others may be flushed. */
+/** Database assignments. Database 0 is checked after kills (write-load.ts); the other databases may be flushed. */
 const MONEY_DB = 1;
 const NOISE_DB = 2;
 const LARGE_DB = 3;
@@ -26,9 +26,12 @@ const REFUSALS = /^(MISCONF|UNSAVED|LOADING|OOM|BUSY|EXECABORT)/;
 
 export interface Member {
   readonly name: string;
-  /** How many of this kind there are. */
+  /** The number of clients of this kind. */
   readonly count: number;
-  /** One round of work on an open connection. Errors of the server are values; a thrown error ends the soak. */
+  /**
+   * Performs one round of work on an open connection. Error replies arrive as values; a thrown error fails the soak
+   * test.
+   */
   readonly round: (client: RespClient, roll: Roll, server: ServerProcess) => Promise<void>;
   readonly database: number;
   readonly resp?: 2 | 3;
@@ -196,7 +199,7 @@ export class Crowd {
   private readonly server: ServerProcess;
   private readonly roll: Roll;
   private readonly runs: Promise<void>[] = [];
-  /** Kinds of the clients that have not ended yet, one entry for each. */
+  /** The kind of each client that is still running. */
   private readonly running: string[] = [];
   private on = true;
 

@@ -1,7 +1,7 @@
 /**
- * Hostile clients on the TLS port, beside honest ones, while connections move, workers end and certificates change.
- * It runs for seconds, or for ATTACK_SECONDS: `npm run test:long -- hostile-tls`. ATTACK_SEED repeats the choices of
- * each kind of client, but not their timing.
+ * Runs hostile and well-behaved clients on the TLS port while connections move, workers retire and certificates change.
+ * The test runs for a few seconds, or for ATTACK_SECONDS: `npm run test:long -- hostile-tls`. ATTACK_SEED reproduces
+ * the random choices of each kind of client, but not their timing.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import type tls from 'node:tls';
@@ -18,10 +18,16 @@ import { dice } from '../checkers/concurrent-clients.ts';
 
 const SECONDS = Number(process.env['ATTACK_SECONDS'] ?? 3);
 const SEED = seedOf('ATTACK_SEED');
-/** A shorter run is over before heaps and compiled code have their sizes. */
+/**
+ * Memory growth is checked only in runs at least this long. In a shorter run, heaps and compiled code have not reached
+ * a steady size.
+ */
 const MEMORY_FROM_SECONDS = 120;
 const MAX_GROWTH_MB = 24;
-/** A hostile client waits this long for the server's move. It may have left the server waiting for more. */
+/**
+ * The maximum time that a hostile client waits for the server to react. The server may itself be waiting for more
+ * input.
+ */
 const PATIENCE_MS = 30;
 
 const servers = new ServerGroup();
@@ -34,7 +40,7 @@ const YEAR_MS = 365 * 86_400_000;
 const BAD_CERTIFICATES = [
   { cert: undefined, key: undefined },
   makeCertificate('client'),
-  // Its issuer has the name of the real authority.
+  // A certificate from a forged CA that has the same name as the real CA.
   makeCertificate('client', makeCertificate(AUTHORITY.name)),
   makeCertificate('client', AUTHORITY, 'ec', { validFromMs: Date.now() - 3 * YEAR_MS }),
   makeCertificate('client', makeCertificate('no authority', AUTHORITY)),
@@ -63,7 +69,7 @@ async function leave(client: TappedTls, roll: Roll): Promise<void> {
   await client.reset();
 }
 
-/** Returns a habit of a client that has finished its handshake, and sends records of its own. */
+/** Returns a client behaviour that completes the handshake and then sends the hand-crafted TLS records from `make`. */
 function withRecords(make: (client: TappedTls, roll: Roll) => Buffer[]): Habit {
   return async (port, roll) => {
     const client = new TappedTls(port, KNOWN_SUITE);
@@ -73,7 +79,7 @@ function withRecords(make: (client: TappedTls, roll: Roll) => Buffer[]): Habit {
   };
 }
 
-/** The last session that a client without a valid certificate has got. */
+/** The last session ticket that a client without a valid certificate has received. */
 let stolenSession: Buffer | undefined;
 
 const HABITS: Record<string, Habit> = {
@@ -162,7 +168,7 @@ function residentMegabytes({ pid }: ServerProcess): number {
   return Math.round(Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))![1]) / 1024);
 }
 
-/** Returns the median of each quarter. Threads come and go, so single samples say little. */
+/** Returns the median of each quarter of the samples. Single samples are noisy, because threads start and exit. */
 function byQuarter(samples: readonly number[]): number[] {
   const length = Math.floor(samples.length / 4);
   return [0, 1, 2, 3].map((i) => samples.slice(i * length, (i + 1) * length).sort((a, b) => a - b)[length >> 1]);
@@ -172,12 +178,13 @@ test(
   `no crash, no growth, and nobody is let in without a certificate (ATTACK_SEED=${SEED})`,
   async () => {
     const options = { ...(await tlsOptions()), 'enable-debug-command': 'yes' };
-    // Any stream of connections lets the acceptor's young heap grow by 60 MB, in steps that look like a leak.
+    // Limit the young generation. Otherwise any steady stream of connections makes it grow by 60 MB in the acceptor, in
+    // steps that look like a leak.
     const nodeOptions = ['--max-semi-space-size=4'];
     const skeinOptions = { workers: 2, 'max-workers': 3 };
     const server = await servers.start({ command: SKEIN, options, skeinOptions, nodeOptions });
     const admin = await server.connect();
-    // Each failed handshake would be a line.
+    // Turn logging off, because each failed handshake would log a line.
     await admin.must('CONFIG', 'SET', 'loglevel', 'nothing');
     await admin.must('SET', 'long', 'v'.repeat(100_000));
     const sockets = socketCount(server);

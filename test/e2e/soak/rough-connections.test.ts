@@ -1,7 +1,7 @@
 /**
- * Clients that treat their connections badly, all at once. Each checks that the bytes it gets are its own. Each runs
- * once, or again and again for the given time, and then the crowd has 10,000 connections:
- * `npm run test:long -- connections`.
+ * Runs clients that misuse their connections concurrently. Each client checks that it receives only its own bytes. By
+ * default each behaviour runs once. `npm run test:long -- connections` sets ATTACK_SECONDS, which repeats them for that
+ * time and enlarges the crowd to 10,000 connections.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -14,13 +14,15 @@ import { pauseFor, waitUntil } from '../../support/wait-until.ts';
 const SECONDS = Number(process.env['ATTACK_SECONDS'] ?? 0);
 const CROWD = SECONDS > 0 ? 10_000 : 200;
 const HUGE_BYTES = SECONDS > 0 ? 60_000_000 : 2_000_000;
-/** The kernel drops connections beyond the backlog of the listener. */
+/** Limits concurrent connection attempts, because the kernel drops connections that exceed the listen backlog. */
 const CONNECTS_AT_ONCE = 200;
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** A client whose requests are ECHOs of a word that no other client knows. */
+/**
+ * A client that sends ECHO requests with a random payload that is unique to it, and verifies every byte of the replies.
+ */
 class EchoClient {
   readonly socket: net.Socket;
   readonly closed: Promise<unknown>;
@@ -37,7 +39,7 @@ class EchoClient {
       Buffer.from('\r\n'),
     ]);
     this.request = Buffer.concat([Buffer.from('*2\r\n$4\r\nECHO\r\n'), this.reply]);
-    // An error is followed by the close.
+    // Errors can be ignored, because each is followed by 'close'.
     this.socket = net.connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {});
     this.closed = new Promise((resolve) => this.socket.once('close', resolve));
     this.socket.on('data', (chunk: Buffer) => {
@@ -59,7 +61,10 @@ class EchoClient {
     return isSame && this.receivedBytes <= this.owedBytes;
   }
 
-  /** Sends `count` requests, and this share of another one. Resolves when the kernel has them. */
+  /**
+   * Sends `count` complete requests and the fraction `share` of one more. Resolves when the data has been passed to the
+   * kernel.
+   */
   send(count: number, share = 0): Promise<unknown> {
     const { request } = this;
     this.owedBytes += count * this.reply.length;
@@ -82,7 +87,7 @@ class EchoClient {
 type Connect = (bytes: number) => EchoClient;
 
 const below = (limit: number): number => Math.floor(Math.random() * limit);
-/** Most requests are short, and some need several buffers of the ring. */
+/** Returns a random payload size. Most are short, and some span several io_uring receive buffers. */
 const anyBytes = (): number => 11 + below(2 ** (4 + below(12)));
 const many = (count: number, run: () => Promise<unknown>) => Promise.all(Array.from({ length: count }, run));
 
@@ -125,7 +130,10 @@ const HABITS: Record<string, (connect: Connect) => Promise<unknown>> = {
   },
 };
 
-/** Other descriptors come once: the event loop of a thread keeps one in reserve from its first socket on. */
+/**
+ * Counts only sockets, because other descriptors are opened once and stay open: each thread's event loop keeps a spare
+ * descriptor after its first socket.
+ */
 function socketCount({ pid }: ServerProcess): number {
   const isSocket = (fd: string) => statSync(`/proc/${pid}/fd/${fd}`, { throwIfNoEntry: false })?.isSocket();
   return readdirSync(`/proc/${pid}/fd`).filter(isSocket).length;
@@ -168,7 +176,7 @@ test(
     await waitUntil('all clients are gone', async () => (await field('connected_clients')) === before.clients);
     await expect.poll(remains, { timeout: 20_000 }).toEqual(before);
     if (SECONDS === 0) return;
-    // Buffers of Node.js are freed by the next collection.
+    // Wait before measuring, because Node.js frees buffers only at the next garbage collection.
     await pauseFor(30_000);
     console.log(await field('io_backend'), Object.fromEntries(rounds), `${residentMegabytes(server)} MB`);
   },

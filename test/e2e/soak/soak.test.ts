@@ -48,7 +48,7 @@ afterEach(async () => {
   disk = null;
 });
 
-/** Leaves nothing free on the disk for a while. */
+/** Fills the disk completely for `ms` milliseconds. */
 async function fillDisk(directory: string, ms: number): Promise<void> {
   const path = join(directory, 'ballast');
   const file = openSync(path, 'w');
@@ -77,7 +77,7 @@ async function look(server: ServerProcess, phase: number, process: number, ackno
   }
   const used = async (): Promise<number> =>
     Number(/used_memory:(\d+)/.exec(String(await client.must('INFO', 'memory')))?.[1]) / 2 ** 20;
-  // what was flushed is freed in steps
+  // Flushed data is freed incrementally, so wait for it.
   await waitUntil('flushed memory is free', async () => (await used()) < 150, ANSWER_MS, 100);
   await client.must('DEBUG', 'CHECK');
   const seen = { phase, process, residentMb: residentMb(server.pid), usedMb: await used(), acknowledged };

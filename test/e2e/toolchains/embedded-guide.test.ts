@@ -1,6 +1,6 @@
 /**
- * Runs every example of the guides in PAGES as a user would: in a directory of its own, with the package as it is
- * built. The directory in an example's name says what runs it.
+ * Runs every example of the guides in PAGES as a user would: in a separate project directory, against the built
+ * package. The directory part of an example's file name selects its test runner (see RUNNERS).
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -31,7 +31,7 @@ const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, 
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
 const modules = join(home, 'node_modules');
 
-/** What the examples import or run with, by the directory whose package.json has it. */
+/** The packages that the examples need, grouped by the directory whose package.json declares them. */
 const PACKAGES = {
   '.': ['@types', 'bullmq', 'ioredis', 'keyv', 'redis', 'redis-errors', 'typescript', 'vitest'],
   [FRAMEWORKS]: ['@langchain', 'cache-manager'],
@@ -172,7 +172,7 @@ test('the types of the package are complete', () => {
     '--target',
     'es2022',
     '--module',
-    // Unlike nodenext, it does not let CommonJS import an ES module.
+    // Unlike nodenext, node16 does not allow CommonJS to import an ES module.
     'node16',
     '--types',
     'node',

@@ -1,4 +1,4 @@
-/** Runs the PM2 of this directory's packages. */
+/** Runs the PM2 that is installed in this directory's node_modules. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -6,7 +6,10 @@ import { onTestFinished } from 'vitest';
 
 const PM2 = join(import.meta.dirname, 'node_modules/pm2/bin/pm2');
 
-/** Returns a function that runs PM2 commands in `project`, with a daemon of its own that ends with the test. */
+/**
+ * Returns a function that runs PM2 commands in `project`. The commands use a private PM2 daemon, which is killed when
+ * the test finishes.
+ */
 export function pm2In(project: string, port: number): (...args: string[]) => Promise<unknown> {
   const env = {
     ...process.env,

@@ -1,4 +1,7 @@
-/** Runs the recipes of docs/guide/processes.md with the packed package. A name's directory says which one it is. */
+/**
+ * Runs the recipes of docs/guide/processes.md against the packed package. The first directory in a code block's file
+ * name identifies its recipe.
+ */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -58,7 +61,8 @@ test('the workers of PM2 count every request through a reload, and a script join
 
 describeWith([NEXT], 'Next.js', () => {
   test('builds 60 static pages that read db in several processes', async () => {
-    // Next.js follows no link out of its root, so the application lies beside it.
+    // Create the project inside TOOLS, where Next.js is installed, because Next.js does not follow symlinks out of its
+    // root directory.
     const project = await projectWith(TOOLS, 'next');
     const ids = Array.from({ length: 60 }, (_, i) => `p${i}`);
     const server = await (await builtLibrary()).createServer({ dir: join(project, 'data') });

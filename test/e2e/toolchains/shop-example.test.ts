@@ -35,7 +35,10 @@ function logged(project: string, stream: 'out' | 'error', text = ''): string[] {
     .filter((line) => line !== '' && line.includes(text));
 }
 
-/** Orders and pays, and returns the order's id. Each request has a new connection, so the workers take turns. */
+/**
+ * Places and pays an order, and returns its id. Each request uses a new connection, so requests are spread over the
+ * workers.
+ */
 async function buyTea(port: number, quantity: number): Promise<number> {
   const post = async (path: string) => {
     const response = await fetch(`http://127.0.0.1:${port}${path}`, {

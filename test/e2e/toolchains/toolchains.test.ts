@@ -1,7 +1,7 @@
 /**
- * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the
- * package cannot be found, so they must contain all of it. package.json has the tools, and install-tools.sh installs
- * the other runtimes.
+ * Tests the packed package under bundlers, other runtimes and Jest. Each of them runs programs/use-servers.cjs. Bundles
+ * run in a directory where the package cannot be resolved, so they must be self-contained. package.json declares the
+ * tools, and install-tools.sh installs the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -37,7 +37,7 @@ beforeAll(async () => {
 }, 240_000);
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-/** Runs a program to its end. `output` has both of its streams. */
+/** Runs a program until it exits. `output` is its stdout followed by its stderr. */
 function run(program: string, args: string[], cwd = home): Promise<{ failed: boolean; output: string }> {
   return new Promise((resolve) =>
     execFile(program, args, { cwd, env: ENV, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
@@ -104,7 +104,8 @@ describe('a bundle', () => {
 
 describeWith([NEXT], 'Next.js', () => {
   test('runs servers in a route handler, without any configuration for the package', async () => {
-    // Next.js follows no link out of its root, so the application lies beside it.
+    // Create the application inside TOOLS, where Next.js is installed, because Next.js does not follow symlinks out of
+    // its root directory.
     const app = mkdtempSync(join(TOOLS, 'app-'));
     onTestFinished(() => rmSync(app, { recursive: true, force: true }));
     cpSync(join(home, 'node_modules/skein-server'), join(app, 'node_modules/skein-server'), { recursive: true });
@@ -134,7 +135,8 @@ describeWith([NEXT], 'Next.js', () => {
 const OWN_MODULES = join(import.meta.dirname, 'node_modules');
 
 function runJest(flags: string[], config: object): ReturnType<typeof run> {
-  // Only the mock needs ioredis, so the other programs must not find it.
+  // Provide ioredis through modulePaths instead of installing it: only the mock needs it, and the other programs must
+  // not be able to resolve it.
   const text = JSON.stringify({ ...config, modulePaths: [join(PROJECT_DIRECTORY, 'node_modules')] });
   const args = ['--config', text, '--watchman=false', '--cacheDirectory', join(root, 'jest')];
   return run(NODE, [...flags, join(OWN_MODULES, 'jest/bin/jest.js'), '--runInBand', ...args]);

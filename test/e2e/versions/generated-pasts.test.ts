@@ -102,7 +102,7 @@ function compare(reader: Caller, replies: readonly [Words, Buffer][]): void {
   }
 }
 
-/** Begins or ends the capture of a BGSAVE. */
+/** Starts or stops copy-on-write capture in all shards, as a BGSAVE does. */
 function switchFileSnapshot(rig: VersionRig, isOn: boolean): void {
   for (const store of rig.outside.snapshots) {
     if (isOn === store.inUse()) continue;

@@ -10,7 +10,7 @@ import { ask, RaftGroup } from '../raft/raft-group.ts';
 import { countOnce, doubledRequests, line, snapshotBank, versionCounter, withClients } from './version-races.ts';
 import { failure } from './version-rig.ts';
 
-/** An election that no test has asked for would end snapshots. */
+/** A long election timeout, because an unplanned election would invalidate the clients' snapshots. */
 const STEADY = { 'raft-election-timeout': 4000 };
 
 const group = new RaftGroup();

@@ -1,5 +1,5 @@
 /**
- * What docs/guide/transactions.md promises of CLIENT ONCE, OBJECT VERSION, CLIENT SNAPSHOT and histories, case by case.
+ * Checks each guarantee of docs/guide/transactions.md for CLIENT ONCE, OBJECT VERSION, CLIENT SNAPSHOT and histories.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { historyKey } from '../../../src/storage/keyspace/own-keys.ts';

@@ -22,7 +22,10 @@ function start(options: Options = {}, plants: readonly Plant[] = []): Promise<Se
   return servers.start({ ...planted(plants), skeinOptions: { ...usual, ...options } });
 }
 
-/** Kills the server under load. After each start, every session repeats its last request. */
+/**
+ * Repeatedly kills the server under load. After each restart, every session retries its last request. Returns the first
+ * violation, or null.
+ */
 async function crashedRequests(first: ServerProcess): Promise<string | null> {
   const numbers = new Array<number>(8).fill(1);
   let server = first;
@@ -35,7 +38,7 @@ async function crashedRequests(first: ServerProcess): Promise<string | null> {
       for (; violation === null; numbers[n]++) {
         const reply = await countOnce(clients[n], `s${n}`, numbers[n]);
         if (reply !== numbers[n]) violation = `request ${numbers[n]} got ${JSON.stringify(reply)}`;
-        // This client acts as if the reply had been lost.
+        // Return without advancing the request number, so that this client retries as if the reply had been lost.
         if (++answers === 200 + crash) return server.signal('SIGKILL');
       }
     };

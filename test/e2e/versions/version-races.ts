@@ -1,4 +1,7 @@
-/** Clients that race with snapshots and repeated requests. Each function returns the violation that it saw, or null. */
+/**
+ * Concurrent workloads for snapshots, versions and retried requests. Each returns the violation that it observed, or
+ * null.
+ */
 
 import type { Reply } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -28,8 +31,8 @@ export function withClients<T>(
 }
 
 /**
- * Each transfer reads all accounts one by one, and sets two of them. So it needs both a consistent snapshot and
- * conflicts.
+ * Runs bank transfers that read all accounts one by one and then set two of them. The total stays constant only if
+ * snapshots are consistent and write conflicts are detected.
  */
 export async function snapshotBank(
   servers: readonly ServerProcess[],
@@ -82,8 +85,8 @@ export async function versionCounter(
 }
 
 /**
- * Request `number` of a session increments its counter, as a command, a script or a transaction. So its reply must be
- * `number`.
+ * Sends request `number` of a CLIENT ONCE session, which increments the session's counter as a command, a script or a
+ * transaction. With exactly-once execution, the reply equals `number`.
  */
 export async function countOnce(client: RespClient, session: string, number: number): Promise<Reply> {
   const key = `count:${session}`;

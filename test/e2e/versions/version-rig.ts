@@ -1,6 +1,6 @@
 /**
- * Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves
- * it.
+ * A test rig with two workers in the current thread, and clients whose calls return their replies synchronously. The
+ * clock advances only when a test advances it.
  */
 
 import { setHistoryRules } from '../../../src/engine/api/rules/history-rules.ts';
@@ -56,7 +56,10 @@ export class VersionRig extends WorkerRig {
     super({ workers: 2, shards: 3 });
   }
 
-  /** The low bits of the rig's own random numbers repeat so soon that SRANDMEMBER would never draw some members. */
+  /**
+   * Replaces the base rig's generator, whose low bits have such a short period that SRANDMEMBER would never return some
+   * members.
+   */
   override random32(): number {
     return this.roll(2 ** 32);
   }
@@ -69,7 +72,7 @@ export class VersionRig extends WorkerRig {
     setHistoryRules(this.outside.process, rules, this.nowMs);
   }
 
-  /** Does the periodic work of the workers until none is left. */
+  /** Runs the workers' periodic maintenance until no work is left. */
   settle(): void {
     for (const { server, executor, access, reply } of this.workers) {
       const { ctx } = executor;

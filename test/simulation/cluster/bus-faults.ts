@@ -3,7 +3,10 @@ import type { BusCommand } from '../../../src/features/cluster/bus/bus-types.ts'
 import type { BusCluster } from './bus-cluster.ts';
 import type { BusNode } from './bus-node.ts';
 
-/** `forAWhile` takes the function that ends the fault. */
+/**
+ * Injects one fault. A temporary fault passes `forAWhile` the function that undoes it, which is called after a random
+ * delay.
+ */
 type Fault = (cluster: BusCluster, node: BusNode, forAWhile: (end: () => void) => void) => void;
 
 export const BUS_FAULTS: Record<string, Fault> = {
@@ -12,7 +15,7 @@ export const BUS_FAULTS: Record<string, Fault> = {
     forAWhile(() => node.start());
   },
   'restart at another address'(cluster, node) {
-    // If all nodes moved at once, none would find the others.
+    // Only one node ever changes its address. If all nodes moved at once, none could find the others.
     if (node !== cluster.nodes[1]) return;
     node.crash();
     node.ip = cluster.newIp();

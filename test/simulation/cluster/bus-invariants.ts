@@ -1,4 +1,7 @@
-/** Invariants for every step and for the end of a run. They see only outputs and disks. epoch-checks.ts has more. */
+/**
+ * Invariants that are checked at every step and at the end of a run. They inspect only the nodes' outputs and disks.
+ * epoch-checks.ts contains further checks.
+ */
 import type { BusOutput } from '../../../src/features/cluster/bus/bus-types.ts';
 import { FLAG, type Header, type Packet } from '../../../src/features/cluster/bus/packet.ts';
 import { intersect, sameSlots, subtract } from '../../../src/features/cluster/bus/slot-ranges.ts';

@@ -1,5 +1,6 @@
 /**
- * Links between simulated nodes. Each keeps its order, as TCP does, but links overtake each other and packets get lost.
+ * Links between simulated nodes. Each link preserves packet order, as TCP does, but packets on different links can be
+ * reordered, and packets can be lost.
  */
 import type { BusEvent, LinkId } from '../../../src/features/cluster/bus/bus-types.ts';
 import type { Packet } from '../../../src/features/cluster/bus/packet.ts';

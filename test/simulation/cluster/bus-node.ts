@@ -1,4 +1,7 @@
-/** The real core with a simulated driver: a disk, a clock, and data that is only an offset. */
+/**
+ * A simulated node: the real cluster bus core with a simulated disk and clock. Its data set is modelled only by a
+ * replication offset.
+ */
 import { type BusState, createBus, step, tickDelayMs } from '../../../src/features/cluster/bus/bus-core.ts';
 import type {
   BusCommand,
@@ -26,7 +29,7 @@ export class BusNode {
   isStuck = false;
   isPaused = false;
   following: BusNode | null = null;
-  /** A master accepts one write per tick. */
+  /** The replication offset. A master accepts one write per tick. */
   offset = 0;
   /** If true, the replica stays in contact with its master but applies nothing. */
   lags = false;
@@ -36,7 +39,7 @@ export class BusNode {
   private readonly cluster: BusCluster;
   private readonly requests: ((reply: BusReply) => void)[] = [];
   private masterHeardAt = -Infinity;
-  /** The events that have come while the process is stopped. */
+  /** The events that have arrived while the process is stopped, or null if it is not stopped. */
   private backlog: BusEvent[] | null = null;
 
   constructor(cluster: BusCluster, ip: string, settings: BusSettings) {

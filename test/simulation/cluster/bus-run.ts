@@ -55,7 +55,7 @@ function causeFaults(cluster: BusCluster): number {
   const { time } = cluster;
   const endMs = time.nowMs + FAULT_MS;
   const within = (ms: number) => Math.min(time.between(0, ms), endMs - time.nowMs);
-  // Each seed omits some kinds of fault, so that the others coincide more often.
+  // Each seed omits some kinds of fault, so that the remaining kinds overlap more often.
   const names = Object.keys(BUS_FAULTS).filter((name) => name === 'crash' || time.chance(0.6));
   const gapMs = time.pick([1000, 3000, 6000]);
   let count = 0;

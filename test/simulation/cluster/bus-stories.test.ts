@@ -334,7 +334,8 @@ describe('members', () => {
     const ids = (prefix: string) => Array.from({ length: 5000 }, (_, i) => prefix + String(i).padStart(39, '0'));
     const address = { ...header.address, ip: '10.9.9.9' };
     a.take({ type: 'link-up', link: -1000, remoteIp: address.ip, localIp: a.ip });
-    a.state.facts.isStuck = true; // The network does not know this link, so it must carry no pong.
+    // A stuck node sends no pong. That is needed here, because the simulated network lacks this link.
+    a.state.facts.isStuck = true;
     for (const [busPort, sender] of ids('c').slice(0, 1100).entries()) {
       const stranger = { ...header, sender, address: { ...address, busPort } };
       a.take({

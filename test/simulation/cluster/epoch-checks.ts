@@ -1,7 +1,7 @@
 /**
- * Checks how a node gets an epoch, and how it wins or loses slots. A slot can have two owners in one epoch only if two
- * masters share that epoch, which these checks allow only where Redis's protocol does.
- * src/features/cluster/bus/README.md has the reasons.
+ * Checks how a node obtains a config epoch, and how it gains or loses slots. A slot can have two owners in one epoch
+ * only if two masters share that epoch, which these checks allow only where Redis's protocol does.
+ * src/features/cluster/bus/README.md explains why.
  */
 import type { BusCommand, BusEvent, BusView } from '../../../src/features/cluster/bus/bus-types.ts';
 import { hasSlot, subtract } from '../../../src/features/cluster/bus/slot-ranges.ts';
@@ -9,7 +9,8 @@ import type { SlotRange } from '../../../src/storage/shard/topology.ts';
 import type { BusNode } from './bus-node.ts';
 
 /**
- * The state of a node before a step. Its view hides unsaved gains, so `epoch` and `slots` come from its internal state.
+ * The state of a node before a step. The node's `view` omits gains that are not saved yet, so `epoch` and `slots` come
+ * from its internal state.
  */
 export interface Before {
   epoch: number;

@@ -35,7 +35,7 @@ class Stage {
     this.collect();
   }
 
-  /** Delivers messages between these nodes while there are any. */
+  /** Delivers messages between these nodes until none is in flight, or until `isDone` returns true. */
   exchange(ids: readonly number[], isShown: boolean, isDone = () => false): void {
     for (let hops = 0; !isDone(); hops++) {
       if (hops > 100) throw new Error('the messages do not end');
@@ -65,7 +65,9 @@ const COMMANDS: Record<string, (stage: Stage, ...args: number[]) => unknown> = {
   tick: (stage, id) => stage.nodes[id].core.tick(stage.nowMs),
   /** Lets all timers and leases expire, but ticks only this node. */
   timeout: (stage, id) => stage.nodes[id].core.tick((stage.nowMs += 2 * STORY_TIMING.electionMs)),
-  /** The first node campaigns among the named ones. Its first log entries are not delivered yet. */
+  /**
+   * Elects the first node with the votes of the given nodes. The new leader's first log entries are not delivered yet.
+   */
   elect(stage, ...ids) {
     const leads = () => stage.nodes[ids[0]].core.role === 'leader';
     for (let attempt = 0; attempt < 3 && !leads(); attempt++) {

@@ -13,7 +13,10 @@ export const CALM = {
   lost: 0,
   repeated: 0,
   late: 0,
-  /** With 0 a callback runs before its call returns. */
+  /**
+   * The typical durations of a disk sync, a database operation and a snapshot save. With 0, the callback runs
+   * synchronously.
+   */
   syncMs: 1,
   workMs: 1,
   saveMs: 10,

@@ -41,7 +41,7 @@ class StoryGroup extends SimulatedGroup {
     return this.send(id, request)();
   }
 
-  /** Returns the message of the error, or 'ok'. */
+  /** Runs an administrative action on region 0 of a node and waits for it. Returns the error message, or 'ok'. */
   order(id: NodeId, action: (region: Region, done: Done) => void): string {
     return this.begin<Error | null>(id, (done) => action(this.region(id), done))()?.message ?? 'ok';
   }
@@ -60,13 +60,16 @@ class StoryGroup extends SimulatedGroup {
     );
   }
 
-  /** Sets the election timeouts of the nodes, and waits until the leader has heard of them. */
+  /** Sets the election timeouts of nodes 1, 2, …, and waits long enough for the leader to receive the new values. */
   setTimeouts(...timeouts: number[]): void {
     for (const [i, ms] of timeouts.entries()) this.timeouts.set(i + 1, ms);
     this.time.pass(2 * TIMING.electionMs);
   }
 
-  /** Node 1 is cut off. Its lease reads must not miss a write of its successor. */
+  /**
+   * Checks that the isolated node 1 rejects a lease read after its successor has committed a write, and then heals the
+   * network.
+   */
   checkLeaseEnds(): void {
     this.ask(this.successor(), set(0, 2));
     assert.equal(this.ask(1, get(0, 'lease')), 'refused', 'a stale read');
@@ -218,7 +221,7 @@ export const STORIES = {
     assert.equal(group.ask(3, read), 7);
   },
 
-  // The invariants check each election against the leases of the other nodes.
+  // This scenario needs no assertion, because the invariants check each election against the leases of the other nodes.
   'a lease on a slow clock ends before fast clocks elect'(group) {
     group.conditions.latencyMs = 0.1;
     for (const node of group.nodes) node.setClockRate(node.id === 1 ? 1 - TIMING.drift : 1 + TIMING.drift);
@@ -501,13 +504,14 @@ export const STORIES = {
     group.network.isolate(3);
     group.network.silenced.add(1);
     group.wantedRegions = 2;
-    // Node 2 stores the split, but does not learn that it is committed.
+    // Node 2 stores the split entry, but does not learn that it is committed.
     const { log } = group.region(2).core;
     for (const before = log.lastIndex; log.lastIndex === before; ) group.time.pass(0.1);
     group.network.cut(1, 2);
     group.until('the split', () => group.region(1, 1) !== undefined);
     group.node(2).crash();
-    // A snapshot of region 0 would now replace the logs of nodes 2 and 3, and it lacks the key.
+    // A snapshot of region 0 taken now would replace the logs of nodes 2 and 3, although it lacks the key that moved to
+    // region 1.
     group.begin(1, (done) => group.region(1).saveSnapshot(done));
     group.time.pass(50);
     group.network.heal();
@@ -594,7 +598,7 @@ export const STORIES = {
   },
 
   'a split just after a bad log entry does not hold up the repair'(group) {
-    // The followers are slow, so the leader splits before it hears of their failure.
+    // Delay the followers' applies, so that the leader splits the region before they report their failure.
     for (const id of [2, 3]) {
       const { data } = group.region(id);
       const apply = data.apply.bind(data);
@@ -612,7 +616,7 @@ export const STORIES = {
     group.ask(1, set(0, 1));
     group.converge();
     group.node(3).crash();
-    // The oldest possible copy is from before the first log entry.
+    // Restore the oldest possible copy of the disk: an empty disk, from before the first log entry.
     group.node(3).remains = group.parts.newDisk();
     group.restart(3);
     group.until('the demotion', () => group.region(1).status.members.nodes.some(({ isVoter }) => !isVoter));
@@ -646,7 +650,8 @@ export const STORIES = {
     group.node(1).crash();
     group.node(1).remains = group.parts.newDisk();
     const successor = group.successor();
-    // The next leader has restarted, so it knows the mark only from a leader that never heard node 1.
+    // Restart the next leader, so that it can learn how far node 1 had stored the log only from a leader that never had
+    // contact with node 1.
     const next = successor === 2 ? 3 : 2;
     group.restart(next);
     group.time.pass(10 * TIMING.electionMs);

@@ -1,6 +1,6 @@
 /**
- * A map-based database that executes first and holds back its replies, as the server does. It also checks the driver's
- * contract.
+ * A map-based model of the database. Like the server, it executes a command first and withholds the reply until the
+ * commit. It also checks that the driver keeps to the `RegionData` contract.
  */
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
@@ -63,7 +63,7 @@ class ModelDatabase implements Database {
 interface HeldReply {
   readonly value: number;
   readonly isWrite: boolean;
-  /** The number of changes that must be committed. */
+  /** The number of changes that must be committed before the reply is sent. */
   readonly position: number;
   readonly indexTicket: number;
   readonly logTicket: number;
@@ -127,7 +127,7 @@ class ModelRegion implements RegionData {
       for (const { bytes } of applied) this.eachPair(bytes as Buffer, (key, value) => this.put(key, value));
       if (failure !== null) {
         this.removeKeys();
-        // The driver's next turn may come late.
+        // Invalidate the status immediately, because the driver may publish its next status late.
         this.status = { ...this.status!, applied: 0, freshAtMs: -Infinity };
       }
       done(failure);

@@ -1,11 +1,11 @@
-/** The reserve of a simulated node. A fault sets `isLow`; the disk still takes every write then. */
+/** A model of a simulated node's disk space reserve. A fault sets `isLow`, but the disk still accepts every write. */
 import type { DiskSpace } from '../../../src/features/raft/region-ports.ts';
 
 const MODEL_RESERVE_BYTES = 2000;
 
 export class ModelSpace implements DiskSpace {
   isLow = false;
-  /** False while the snapshot of this node does not fit. */
+  /** False while the free space is too small for this node's snapshot. */
   canLend = true;
   snapshotBytes = 0;
   readonly reservedBytes = MODEL_RESERVE_BYTES;

@@ -1,4 +1,7 @@
-/** Invariants that are checked after every turn. They detect a bug long before a client would. */
+/**
+ * Invariants that are checked after every iteration of a driver. They detect a bug long before it is visible to a
+ * client.
+ */
 import { hasMajority } from '../../../src/features/raft/core/members.ts';
 import { NO_TERM } from '../../../src/features/raft/core/raft-log.ts';
 import type { Message, NodeId } from '../../../src/features/raft/core/raft-types.ts';
@@ -7,7 +10,10 @@ import type { SimulatedGroup } from './simulated-group.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { SHARDS } from './simulation-parts.ts';
 
-/** A sole voter wins at once. After a crash before its vote is stored, it may give that vote to another node. */
+/**
+ * Returns true if the node is the sole voter and has won an election before storing its vote. Such a win does not count
+ * yet, because after a crash the node may vote for another node in the same term.
+ */
 function hasWonOnlyInMemory({ core, store }: Region): boolean {
   return store.vote.term < core.term && hasMajority(core.log.members, (id) => id === core.id);
 }
@@ -38,7 +44,10 @@ export class RaftInvariants {
     }
   }
 
-  /** Checks that a node promises only what it has stored on disk. */
+  /**
+   * Checks that a node acknowledges log entries, grants a vote or acts as leader only after it has stored that state on
+   * disk.
+   */
   checkMessage({ store }: Region, message: Message): void {
     if (message.kind === 'appended' && message.rejected === 0 && message.index > store.lastIndex)
       throw new Error(`log entry ${message.index} is acknowledged, but not stored`);

@@ -1,4 +1,7 @@
-/** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
+/**
+ * A simulated node's database built from production code: commands, sessions, admission gate, keyspace, journals and
+ * outbox. It runs as one worker without sockets.
+ */
 import type { Session } from '../../../src/engine/api/session/session.ts';
 import { ANSWERED } from '../../../src/engine/api/session/verdict.ts';
 import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
@@ -99,7 +102,7 @@ class RealDatabase implements Database {
     if (request.kind === 'get') return [`GET ${key}`];
     if (request.kind === 'incr') return [`CLIENT ONCE ${tag}${request.session} ${request.sequence}`, `INCR ${key}`];
     const { value } = request;
-    // Use a second shard as long as the region has one.
+    // Put the list in a second shard while there is only one region, so that the transaction spans shards.
     const list = this.data.raft.count > 1 ? tag : this.data.rig.keyOf(shardOfKey(request.key + 1));
     return ['MULTI', `RPUSH ${list} ${value}`, `SET ${key} ${value}`, `GET ${key}`, 'EXEC'];
   }

@@ -19,7 +19,7 @@ const READING_CALLS = new Set(['size', 'readAt', 'exists', 'list', 'close', 'ope
 export class RealDisk implements Disk {
   state: DiskState = 'ok';
   private readonly medium: ReorderingFiles;
-  /** The medium as this process sees it. */
+  /** A proxy for `medium` that injects this process's crashes and disk errors into each call. */
   private readonly files: Files & Pick<StoreDisk, 'link'>;
   private readonly stores: FileStore[] = [];
   private process: SimulatedProcess | null = null;

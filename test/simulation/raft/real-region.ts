@@ -1,6 +1,7 @@
 /**
- * Implements `RegionData` with the production code for cuts, log entries and RDB files. The server connects these parts
- * with messages between threads (data-link.ts, region-tasks.ts). Here virtual delays connect them.
+ * Implements `RegionData` with the production code that creates and applies log entries and reads and writes RDB files.
+ * In the server, these components communicate through messages between threads (data-link.ts, region-tasks.ts). Here
+ * those messages are replaced by virtual delays.
  */
 
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';

@@ -20,8 +20,8 @@ const WRITES_PER_KEY = 12;
 const READ_MODES: readonly ReadMode[] = ['log', 'index', 'index', 'lease', 'lease', 'stale', 'stale'];
 
 /**
- * Holds the last request known to have started for a session. There is one per shard, because a session belongs to one
- * region.
+ * A client's CLIENT ONCE sessions, each with the last request known to have started. There is one session per shard,
+ * because a session belongs to one region.
  */
 type Sessions = { session: number; sequence: number }[];
 type Call = Operation<Request, number>;
@@ -71,7 +71,7 @@ export class SimulatedClients {
     return { kind: 'set', key: this.keyToWrite(shard), value: 100 * ++this.calls };
   }
 
-  /** Reads every key once more, so that each lost write shows, and checks the history. */
+  /** Reads every key once more to expose lost writes, and checks that the history is linearizable. */
   check(): void {
     const keys = new Set(this.history.map((call) => call.input.key));
     this.complete(
@@ -166,7 +166,10 @@ export class SimulatedClients {
     );
   }
 
-  /** Prefers nodes that believe they are the leader, rightly or not. */
+  /**
+   * Chooses the node for a request. Follower reads go to any node. Other requests prefer nodes in the leader role,
+   * including deposed leaders that have not stepped down yet.
+   */
   private chooseNode(request: Request): SimulatedProcess {
     const { time, nodes } = this.group;
     if (request.kind === 'get' && (request.mode === 'stale' || typeof request.mode === 'object'))

@@ -32,7 +32,7 @@ const FAULTS: Record<string, Fault> = {
   },
   pause({ time, network }, node, ms) {
     node.pausedUntilMs = time.nowMs + ms;
-    // The node then wakes up without learning of a new leader.
+    // If the node is also isolated, it resumes without learning of a new leader.
     if (time.chance(0.5)) network.isolate(node.id, ms + 100);
   },
   crash(group, node, ms) {
@@ -66,8 +66,8 @@ const FAULTS: Record<string, Fault> = {
         time.after(time.between(0, 6 * conditions.latencyMs), () => network.isolate(leader.core.id, ms));
     });
   },
-  // A node that restarts can apply the log entry, and one node at a time fails, so that the data is never lost for
-  // good.
+  // The data must never be lost permanently. So the fault affects only one node at a time, and a restarted node can
+  // apply the log entry.
   'log entry that cannot be applied'(group, node, ms) {
     const untilMs = group.time.nowMs + ms;
     node.cannotApply = () =>
@@ -102,7 +102,7 @@ function changeTimeout(group: SimulatedGroup): void {
   group.note(`node ${id} is set to an election timeout of ${group.timeouts.get(id)} ms`);
 }
 
-/** Returns the number of faults. */
+/** Injects random faults for `ms` milliseconds of virtual time. Returns the number of faults. */
 export function causeFaults(group: SimulatedGroup, ms: number): number {
   const { time, conditions } = group;
   const endMs = time.nowMs + ms;
@@ -125,7 +125,8 @@ export function endFaults(group: SimulatedGroup): void {
   Object.assign(group.conditions, { lost: 0, late: 0, stalled: 0 });
   group.time.pass(10);
   group.network.heal();
-  // After a removal or a missed split, the only copy in a bare majority may be the one that a node has discarded.
+  // After a member removal or a missed split, a bare majority's only copy of the data may be the copy that a node has
+  // discarded. Restart such nodes, so that they load the data again.
   const { changesMembers, regions } = group.conditions;
   const mayBeStuck = (node: SimulatedProcess): boolean => (changesMembers || regions > 1) && hasDiscardedData(node);
   for (const node of group.nodes) if (hasFailed(node) || mayBeStuck(node)) group.restart(node.id);

@@ -26,11 +26,14 @@ export class SimulatedGroup {
   /** The newest process of each node, indexed by id - 1. Removed nodes keep running. */
   readonly nodes: SimulatedProcess[] = [];
   readonly notes: { atMs: number; text: string }[] = [];
-  /** The election timeouts that nodes are set to, and the promises that they have stored. Both outlive a restart. */
+  /**
+   * The configured election timeouts of the nodes, and the vote promises (in ms) that they have stored. Both persist
+   * across a restart.
+   */
   readonly timeouts = new Map<NodeId, number>();
   readonly storedPromises = new Map<NodeId, number>();
   wantedRegions = 1;
-  /** Says which log entries no node can apply, also after a restart. */
+  /** Returns true for log entries that no node can apply, even after a restart. */
   isBadEntry: (entry: LogEntry) => boolean = () => false;
 
   constructor(time: VirtualTime, conditions: Conditions, parts: NodeDeps) {

@@ -25,12 +25,12 @@ export class SimulatedProcess implements RegionHost {
   readonly space = new ModelSpace();
   readonly database: Database;
   readonly regions = new Regions(this);
-  /** The disk as the crash left it. */
+  /** The state of the disk after the crash, or null while the process is running. */
   remains: Disk | null = null;
   pausedUntilMs = 0;
   /** The process crashes in the middle of its work after this many more disk operations. */
   stepsToCrash = Infinity;
-  /** Says which log entries its data cannot apply. */
+  /** Returns true for log entries that this process fails to apply. */
   cannotApply: (entry: LogEntry) => boolean = (entry) => this.group.isBadEntry(entry);
   private clockRate: number;
   private clockOriginMs: number;
@@ -84,7 +84,10 @@ export class SimulatedProcess implements RegionHost {
     this.regions.stop();
   }
 
-  /** Returns the log entries that its data applies before one fails, and that failure. */
+  /**
+   * Returns the log entries before the first entry that this process cannot apply, and the failure for that entry (null
+   * if there is none).
+   */
   splitAtFailure(entries: readonly LogEntry[]): { applied: readonly LogEntry[]; failure: ApplyFailure | null } {
     const position = entries.findIndex(this.cannotApply);
     if (position < 0) return { applied: entries, failure: null };
@@ -138,7 +141,7 @@ export class SimulatedProcess implements RegionHost {
     return this.time.random();
   }
 
-  /** Some turns are delayed, so that they handle several events at once. */
+  /** Schedules an iteration of the driver. One in ten is delayed, so that it handles several events at once. */
   defer(task: () => void): void {
     if (this.time.chance(0.1)) this.after(this.time.between(0, 2), () => this.deferred.push(task));
     else this.deferred.push(task);
@@ -152,14 +155,19 @@ export class SimulatedProcess implements RegionHost {
     this.log(text);
   }
 
-  /** A node may exit only because its disk has failed, or as the only voter at a log entry that it cannot apply. */
+  /**
+   * Handles a fatal error. A node may exit only because its disk is full or has failed, or because it is the only voter
+   * and cannot apply a log entry. Any other error is a violation.
+   */
   fatal(error: NodeJS.ErrnoException): void {
     if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
     else if (error instanceof BadRecordError) this.crash();
     else this.violation(error);
   }
 
-  /** Throws outside the driver, which would mistake the error for a disk error. */
+  /**
+   * Fails the simulation. Throws from a timer, because the driver would catch the error and treat it as a disk error.
+   */
   violation(error: Error): void {
     if (!this.isUp) return;
     this.time.after(0, () => {

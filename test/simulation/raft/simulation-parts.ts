@@ -1,4 +1,7 @@
-/** The parts of a simulated node that exist twice: as a model, and as the product's code. */
+/**
+ * The interfaces of those components of a simulated node that have two implementations: a model, and the production
+ * code.
+ */
 import type { Timing } from '../../../src/features/raft/core/raft-types.ts';
 import type { DiskState, RegionData, RegionStore } from '../../../src/features/raft/region-ports.ts';
 import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
@@ -33,7 +36,7 @@ export type Request =
 export type Reply = { readonly value: number; readonly token: Token } | 'refused' | 'unknown';
 export type Answer = (reply: Reply) => void;
 
-/** The memory of a process, and the commands on it. */
+/** The in-memory data of a process, and the commands that operate on it. */
 export interface Database {
   open(region: number, shards: ShardRange): RegionData;
   execute(request: Request, answer: Answer): void;

@@ -57,7 +57,7 @@ export function runSeed(seed: number, parts: NodeDeps, coverage: Coverage, trace
   coverage.splits += group.countNotes('gave the shards');
 }
 
-/** First a bare majority must serve, then all nodes must get the same data. */
+/** Checks that a bare majority can serve writes, and then that all nodes converge to the same data. */
 function checkLiveness(group: SimulatedGroup, clients: SimulatedClients): void {
   const { nodes, time, conditions } = group;
   const minority = conditions.changesMembers ? 0 : (nodes.length - 1) >> 1;

@@ -18,7 +18,8 @@ describe.each([
     const coverage = new Coverage();
     const enough = seeds / 5;
     const isCovered = () => Object.values(coverage).every((count) => count > enough);
-    // Each change of the driver gives the seeds other runs, and a few runs may happen to have too few of a rare event.
+    // Run extra seeds if coverage is too low. Any change to the driver changes what each seed does, so a small sample
+    // may contain too few of a rare event.
     while (coverage.seeds < seeds || (!isCovered() && coverage.seeds < MAX_SEEDS_FACTOR * seeds)) {
       runSeed(FIRST_SEED + coverage.seeds, parts, coverage);
       await new Promise(setImmediate);

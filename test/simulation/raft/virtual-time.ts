@@ -17,7 +17,7 @@ export class VirtualTime {
     this.state = Math.imul(seed, 0x9e3779b1);
   }
 
-  /** Mulberry32. */
+  /** Returns a pseudorandom number in [0, 1), using the Mulberry32 generator. */
   random(): number {
     this.state = (this.state + 0x6d2b79f5) | 0;
     let x = Math.imul(this.state ^ (this.state >>> 15), 1 | this.state);

@@ -1,4 +1,4 @@
-/** Rights per database. test/compat/peer-files.test.ts compares the rules and decisions with Valkey. */
+/** Tests per-database ACL permissions. test/compat/peer-files.test.ts compares the rules and decisions with Valkey. */
 import { expect, test } from 'vitest';
 import { sessionKey } from '../../../src/storage/keyspace/own-keys.ts';
 import { InProcess } from './in-process.ts';
@@ -6,7 +6,10 @@ import { InProcess } from './in-process.ts';
 const DENIED = '-NOPERM No permissions to access database\r\n';
 const OK = '+OK\r\n';
 
-/** Returns a server, and a function that runs lines as a user who may do everything that `rules` leave. */
+/**
+ * Returns a server, and a function that runs commands (separated by "; ") as a user who has all permissions except as
+ * restricted by `rules`.
+ */
 function userWith(...rules: string[]) {
   const server = new InProcess();
   expect(server.run('ACL', 'SETUSER', 'u', 'on', 'nopass', '~*', '&*', '+@all', ...rules)).toBe(OK);

@@ -7,7 +7,7 @@ const NOT_INTEGER = '-ERR value is not an integer or out of range\r\n';
 const BAD_OFFSET = '-ERR bit offset is not an integer or out of range\r\n';
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
-/** One character per bit. */
+/** Returns the bits of `value` as a string of "0" and "1", most significant bit first. */
 function bitText(value: string): string {
   return Array.from(value, (byte) => byte.charCodeAt(0).toString(2).padStart(8, '0')).join('');
 }

@@ -148,7 +148,7 @@ describe('commands that return the data they remove', () => {
   it('are those whose key specs all have the access and delete flags', () => {
     const takes = ({ flags }: KeySpec): boolean => flags.includes('access') && flags.includes('delete');
     const sinks = COMMANDS.byId.filter(({ spec: { keys } }) => keys.length > 0 && keys.every(takes));
-    // These only reply whether they succeeded.
+    // These commands are excluded because their reply only reports success and does not contain the removed value.
     const silent = ['move', 'migrate', 'delex', 'delifeq'];
     // XREADGROUP counts too, because an entry is delivered to only one consumer.
     const expected = [...sinks.filter(({ fullName }) => !silent.includes(fullName)), COMMANDS.byName('xreadgroup')!];

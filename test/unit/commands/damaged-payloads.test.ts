@@ -10,7 +10,10 @@ import { InProcess } from './in-process.ts';
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>
   Array.from({ length: count }, (_, i) => make(i)).flat();
 
-/** There is one value per encoding. They are small, so that every bit can be changed. */
+/**
+ * The commands that create one value per encoding. The values are small, so that the test can corrupt every bit of
+ * their payloads.
+ */
 const VALUES: Record<string, (string | number)[][]> = {
   text: [['SET', 'k', 'hello']],
   packed: [['SET', 'k', 'ab'.repeat(60)]],

@@ -1,5 +1,6 @@
 /**
- * Earlier versions wrote records that their own replay rejected. Such files load now, and clients still get the errors.
+ * Earlier versions wrote journal records that failed on replay. Checks that replay now accepts such records, while the
+ * same commands from a client still fail.
  */
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';

@@ -163,8 +163,8 @@ describe('expired fields', () => {
   }
 
   /**
-   * Works like `lapsed`, but a field with a long name has expired before a and b. The next command removes only that
-   * one.
+   * Like `lapsed`, but adds a field with a very long name that expires before a and b. The next command removes only
+   * the long field, so a and b remain stored although they have expired.
    */
   function leftOver(): InProcess {
     const server = lapsed();
@@ -200,7 +200,7 @@ describe('expired fields', () => {
       [['HSETEX', 'h', 'FXX', 'FIELDS', 1, 'a', 1], ':0\r\n'],
     ];
     for (const one of cases) {
-      // As in Redis, HSCAN only passes over them.
+      // As in Redis, HSCAN skips expired fields without deleting them.
       const isScan = one[0][0] === 'HSCAN';
       const [server, slower] = [lapsed(), leftOver()];
       expectReplies(server, [one]);

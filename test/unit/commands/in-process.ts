@@ -76,7 +76,7 @@ export interface InProcessOptions {
   rootCount?: number;
   arenaBytes?: number;
   hasSlotIndex?: boolean;
-  /** If false, nothing is recorded. */
+  /** If false, commands write no journal records. */
   journalled?: boolean;
   /** If true, commands run like journal records that are replayed at startup. */
   replays?: boolean;
@@ -86,18 +86,19 @@ export interface InProcessOptions {
   control?: Partial<ServerControl>;
 }
 
-/** The settings of a server that answers DEBUG. */
+/** The settings that enable the DEBUG command. */
 export const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
 /**
- * Returns a reply of DEBUG DIGEST. It throws for any other reply, because two equal errors would pass for equal data.
+ * Returns `reply` if it is a valid DEBUG DIGEST reply, and throws otherwise. Without this check, two identical error
+ * replies would compare as identical data.
  */
 export function checkedDigest(reply: string | null): string {
   if (reply === null || !/^\+[0-9a-f]{40}\r\n$/.test(reply)) throw new Error(`no digest: ${reply}`);
   return reply;
 }
 
-/** A command in the journal of a shard; texts are latin1. */
+/** A command in the journal of a shard. Its arguments are decoded as latin1. */
 export interface JournalRecord {
   shard: number;
   db: number;
@@ -107,7 +108,7 @@ export interface JournalRecord {
 /** Stands in for a shard's journal and keeps the records. */
 class RecordingJournal {
   readonly enabled: boolean;
-  /** The words in which publishTransaction counts transactions. */
+  /** The Int32 counters in which publishTransaction counts transactions. */
   readonly i32 = new Int32Array(GLOBAL.flush);
   readonly shard: number;
   private readonly log: JournalRecord[];
@@ -266,7 +267,7 @@ export class InProcess {
       databases: options.databases ?? 16,
       rootCount: options.rootCount ?? options.databases ?? 16,
       arenaBytes: options.arenaBytes ?? 2 ** 31,
-      // A test that sets the capacity fills one shard at a time.
+      // With an explicit capacity, each shard gets its own page pool, so that a test can fill one shard at a time.
       pools: options.arenaBytes === undefined ? 1 : shards,
       hasSlotIndex: options.hasSlotIndex === true,
       hashKey: [0x12345678, 0x0abcdef0],
@@ -300,8 +301,8 @@ export class InProcess {
         access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
       },
     });
-    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends
-    // a slice, because the system may suspend this thread at any time.
+    // The test must resume any cleanup that takes more than one event loop iteration. A time slice expires only if the
+    // test has installed its own clock, because the OS may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
       () => (this.uptimeMs === systemClock.uptimeMs ? 0 : this.uptimeMs()),
       () => {},
@@ -352,7 +353,8 @@ export class InProcess {
       latches: access.latches,
       shardLoads: new ShardLoads(createShardLoads(shards, 1), 0),
       slowLog,
-      // Only a connection fills these logs, and there is none here.
+      // Only connections write to the size logs, and this server has no connections, so the slow log serves as a
+      // placeholder.
       sizeLogs: new SizeLogs(slowLog, slowLog, this.settings, () => this.nowMs),
       hotKeys: new HotKeys(createHotKeys(1), 0, this.settings, new HalfSipHash(1, 2), () => this.nowMs),
       spaces: access.spaces,
@@ -499,7 +501,10 @@ export class InProcess {
     return out;
   }
 
-  /** A command with steps or a long payload runs over several iterations of the event loop. */
+  /**
+   * Runs a parked command to completion. A command that runs in steps or has a long payload would normally take several
+   * event loop iterations.
+   */
   private finishSteps(session: Session): void {
     const { peer } = session;
     const complete = (bytes: Buffer): void => {
@@ -517,12 +522,12 @@ export class InProcess {
     return checkedDigest(this.runAs(session, 'DEBUG', 'DIGEST'));
   }
 
-  /** What was journalled since the last call, one record a line: `<shard> <db> WORD WORD …`. */
+  /** Returns the journal records written since the last call, each as `<shard> <db> ARG ARG …`. */
   effects(): string[] {
     return this.records().map(({ shard, db, words }) => `${shard} ${db} ${words.join(' ')}`);
   }
 
-  /** Like effects(), but returns each record as separate words. */
+  /** Like effects(), but returns each record with its arguments as an array. */
   records(): JournalRecord[] {
     return this.log.splice(0);
   }

@@ -9,9 +9,9 @@ import { LARGE_GROUPS, WITHOUT_CASE } from './large-values/large-cases.ts';
 /** This exceeds the sizes up to which commands reuse their scratch memory, so buffers have to grow on every run. */
 const ELEMENTS = 70_000;
 /**
- * A command passes if it needs less CPU time per element. A quadratic one needs 35 microseconds even at one nanosecond
- * per step. A command above this bound fails only if its time also grows too fast in every try, so a slow machine alone
- * fails none.
+ * A command that uses less CPU time per element than this, in microseconds, passes at once. A quadratic command needs
+ * 35 microseconds even at one nanosecond per step. A command above this bound fails only if its time also grows faster
+ * than MAX_GROWTH in every try, so a slow machine alone causes no failure.
  */
 const UNSUSPICIOUS_MICROS = 20;
 /** Four times the elements may take at most this many times as long. The factor is 4 if linear and 16 if quadratic. */
@@ -37,7 +37,7 @@ describe('commands that are not O(1)', () => {
   });
 });
 
-/** One server with the data of a group. */
+/** A server filled with the data of one LargeGroup. */
 class LargeServer {
   private readonly server = new InProcess({ journalled: false });
   private readonly elements: number;

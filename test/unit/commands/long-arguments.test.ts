@@ -13,8 +13,8 @@ const MAX_MS = 2000;
 const VALUES = [`${DIGITS}x`, `0.${DIGITS}x`, DIGITS, '\\"'.repeat(LENGTH / 2)];
 
 /**
- * Measures the CPU time of this thread, which leaves out other processes and the threads that compile and collect
- * garbage.
+ * Returns the user CPU time in ms that this thread spends in `run`. This excludes other processes and V8's compiler and
+ * garbage collector threads.
  */
 function millisOf(run: () => unknown): number {
   const begun = process.threadCpuUsage();

@@ -1,6 +1,6 @@
 /**
- * Tests random elements with a huge negative count. The reply size is bounded, and so is the time for which the latch
- * is held.
+ * Tests the commands that return random elements, with a huge negative count (which allows repetitions). The reply size
+ * is bounded, and so is the time for which the latch is held.
  */
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';

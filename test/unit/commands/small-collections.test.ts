@@ -1,4 +1,6 @@
-/** The algorithms for listpacks and intsets give the results of those for the large encodings. */
+/**
+ * Checks that the algorithms for listpacks and intsets give the same results as the algorithms for the large encodings.
+ */
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CompactList } from '../../../src/storage/types/encodings/compact-list.ts';
@@ -54,7 +56,7 @@ test.each([2, 3])('algebra and ranges do not depend on the encoding, in RESP%i',
       both(`ZRANGEBYSCORE z0 ${min} (${max} WITHSCORES`);
       both(`ZREVRANGEBYSCORE z0 ${max} (${min} WITHSCORES`);
     }),
-    // Shrinking would run thousands of commands.
+    // Disable fast-check's shrinking of failures, which would run thousands of commands.
     { numRuns: 12, endOnFailure: true },
   );
   expect([small, large].map((server) => run(server, 'OBJECT ENCODING z0').split('\r\n')[1])).toEqual([
@@ -90,6 +92,6 @@ test.each(['1 2 3 4 5', 'a b c d e'])('SRANDMEMBER draws all pairs of %s equally
   run(server, `SADD s ${members}`);
   const draws = Map.groupBy(range(4000), () => run(server, 'SRANDMEMBER s 2'));
   expect(draws.size).toBe(10);
-  // The standard deviation is 19.
+  // Each of the 10 pairs is expected 400 times, with a standard deviation of 19.
   for (const { length } of draws.values()) expect(Math.abs(length - 400)).toBeLessThan(130);
 });

@@ -132,7 +132,7 @@ describe.each([
     expect(error('ZINTERCARD', 1, 'a', 'LIMIT', -1)).toBe("ERR LIMIT can't be negative");
     expect(error('ZUNIONSTORE', 'd', 1, 'b', 'WEIGHTS', 'x')).toBe('ERR weight value is not a float');
     expect(error('ZDIFF', 1, 'b', 'WEIGHTS', 1)).toBe('ERR syntax error');
-    // 0 × infinity, with the replies of Redis 8.8 and Valkey 9.1.
+    // A weight of 0 times an infinite score is NaN. The expected replies come from Redis 8.8 and Valkey 9.1.
     call('ZADD', 'small', 5, 'm');
     call('ZADD', 'large', 'inf', 'm', 1, 'x');
     const intersect = (weight: number, aggregate: string) =>

@@ -1,4 +1,7 @@
-/** XNACK, and XREADGROUP with CLAIM: entries that one consumer could not handle go to another one. */
+/**
+ * Tests XNACK, and XREADGROUP with CLAIM: entries that one consumer could not process are redelivered to another
+ * consumer.
+ */
 import { describe, expect, it } from 'vitest';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { InProcess } from './in-process.ts';

@@ -12,7 +12,8 @@ type Word = string | number;
 const SETTINGS = { 'stream-node-max-entries': '3', 'enable-debug-command': 'yes' };
 
 /**
- * Creates entries 1-0 … n-0. Group g has read all of them and group h the first `got`. Both have acknowledged `acked`.
+ * Creates a stream with entries 1-0 … n-0. Group g has read all entries, and group h the first `got`. Both groups have
+ * acknowledged the entries in `acked`.
  */
 function filled(entries: number, acked: readonly number[], got = entries): InProcess {
   const server = new InProcess({ settings: SETTINGS });

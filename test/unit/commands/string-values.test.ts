@@ -10,7 +10,7 @@ const TOO_LONG = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)\
 const invalidTime = (name: string): string => `-ERR invalid expire time in '${name}' command\r\n`;
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
-/** A server whose client speaks this protocol. */
+/** Returns a server whose client uses RESP version `resp`. */
 function serverFor(resp: number, options: InProcessOptions = {}): InProcess {
   const server = new InProcess(options);
   if (resp === 3) server.run('HELLO', 3);

@@ -1,7 +1,7 @@
 /**
- * Detects handlers that change data without `CommandContext.signalModified`, which would lose their journal entries.
- * Only the first commands of each server are checked, and only while it has little data, because that is where tests
- * try commands one by one.
+ * Detects handlers that change data without calling `CommandContext.signalModified`, so that the change would not be
+ * journalled. Only the first MAX_COMMANDS commands of each server are checked, and only while the server stores little
+ * data, which covers the tests of individual commands.
  */
 
 import type { Command } from '../../../src/engine/api/command.ts';
@@ -35,7 +35,7 @@ export class UnsaidChanges {
   afterCommand(command: Command, args: Args): void {
     const { ctx, before } = this;
     if (before === null || command.run === null || !command.isWrite || ctx.dirty > 0 || ctx.hasExplicitEffects) return;
-    // Blocked clients have been served in the meantime.
+    // Skip the check if the context has since run the command of a blocked client.
     if (ctx.args !== args) return;
     // Expired keys and fields are journalled by expired-keys.ts.
     if (this.countExpired() !== this.expired) return;

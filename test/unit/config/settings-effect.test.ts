@@ -27,7 +27,8 @@ test('a setting is marked `implemented` where, and only where, something reads i
   expect(read.map((row) => row.name)).toEqual(wanted);
 });
 
-// The types allow it, but a server without the feature would read nothing.
+// The types allow the core to read a feature's setting, but that setting does not exist in a server without the
+// feature.
 test('the core names no setting of a feature', () => {
   const names = FEATURES.features.flatMap(({ settings = [] }) => settings.map(({ name }) => name));
   const core = sources.filter(({ path }) => !/^src\/(features|embedded|tools)\//.test(path));

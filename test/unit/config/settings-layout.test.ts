@@ -1,4 +1,7 @@
-/** The Raft thread and the cluster thread read settings that they have not added to their table. */
+/**
+ * The Raft thread and the cluster thread read the settings of features without having added them to their own settings
+ * table.
+ */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';

@@ -147,7 +147,8 @@ describe('CONFIG REWRITE', () => {
     const defaults = load('');
     const unreadable: string[] = [];
     for (const setting of SETTINGS) {
-      // `dir` is a path that the system has resolved, and the others are not written from what a client has sent.
+      // Skip `dir`, whose value is a path resolved by the OS, and the settings whose value in the file does not come
+      // from a client.
       if (setting.codec.kind !== 'text' || setting.fileOnly || setting.name === 'dir') continue;
       if (setting.fileOf !== undefined) continue;
       for (const text of values) {

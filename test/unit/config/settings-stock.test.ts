@@ -27,7 +27,10 @@ import type { RespClient } from '../../support/resp-client.ts';
 import { STOCK } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess } from '../../support/server-process.ts';
 
-/** What errors list beyond Redis 7: newer policies, ways to load a snapshot, and classes of events. */
+/**
+ * Matches the values that Skein's error messages list in addition to Redis 7's: newer eviction policies, snapshot
+ * loading modes and keyspace event classes.
+ */
 const NEWER_VALUES = /(volatile|allkeys)-lrm, |, flushdb, flush-before-load|(?<=KEtmdn)oca/g;
 
 const DEBIAN_CONF = '/etc/redis/redis.conf';
@@ -65,7 +68,10 @@ const OTHER_DEFAULTS = ['activedefrag', 'active-defrag-ignore-bytes', 'active-de
 /** Redis 7.2 renamed these settings. Redis 7.0 knows them only by their aliases. */
 const RENAMED = ['server-cpulist', 'bio-cpulist', 'aof-rewrite-cpulist', 'bgsave-cpulist'];
 
-/** These are not set on the oracle: they would move it, close our connection, or depend on its build and privileges. */
+/**
+ * These settings are never set on the oracle: they would change its address or directory, close the test's connection,
+ * or depend on its build and privileges.
+ */
 const UNTOUCHED =
   /^(bind|port|dir|tls-.*|maxclients|requirepass|appendonly|activedefrag|oom-score-adj.*|loglevel|.*-delay|watchdog-period|proc-title-template|timeout|bind-source-addr)$/;
 
@@ -241,11 +247,11 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
     const different: unknown[] = [];
     for (const name of settable) {
       for (const value of VALUES) {
-        // Limits this small would disconnect the client that asks
+        // Limits this small would disconnect the test's own client.
         if (name === 'maxmemory-clients' && /^\d+$|^(10|99)%$|b$/i.test(value)) continue;
-        // Beyond 2^53 numbers are doubles; only the limit of the setting itself is shown exactly
+        // Skein stores numbers as doubles, so above 2^53 it shows only a setting's own maximum exactly.
         if (/^(maxmemory|cluster-link-sendbuf-limit)$/.test(name) && value === '9223372036854775807') continue;
-        // In Redis 8.8 these words consist of classes of events
+        // In Redis 8.8, every letter of these values is a valid event class, so they are no longer errors.
         if (name === 'notify-keyspace-events' && ['no', 'nan', 'local', 'hostname'].includes(value)) continue;
         const stock = await stockSet([[name, value]]);
         const skein = skeinSet(store, [[name, value]])?.replace(NEWER_VALUES, '') ?? null;

@@ -81,7 +81,7 @@ describe.runIf(process.platform === 'linux')('while the program holds all that i
     expect(stderr).toBe('');
     const { heldBytes, returnedBytes, ...left }: Leftovers = JSON.parse(stdout);
     expect(left).toEqual({ files: [], threads: 0, codes: Array(4).fill('SKEIN_SERVER_CLOSED') });
-    // The clock stays, and the rings of an attached thread. The server had 64 MiB of data.
+    // Only the clock and the rings of an attached thread remain allocated. The server stored 64 MiB of data.
     expect(heldBytes).toBeLessThan(2 ** 20);
     if (pageDiscarder() !== null && scenario.lastCommand !== PANIC.lastCommand)
       expect(returnedBytes).toBeGreaterThan(48 * 2 ** 20);

@@ -1,6 +1,7 @@
 /**
- * The program of closed-servers.test.ts: uses a server in every way, closes it, and prints what is left while it still
- * holds all that it has got from the server. Its argument is a Scenario as JSON.
+ * The child program of closed-servers.test.ts. It uses every API of a server, closes the server, and prints the
+ * resources that remain while it still references every object obtained from the server. Its argument is a Scenario as
+ * JSON.
  */
 import { once } from 'node:events';
 import { lstatSync, readdirSync, readlinkSync } from 'node:fs';
@@ -21,20 +22,23 @@ import { waitUntil } from '../../support/wait-until.ts';
 
 export interface Scenario {
   options: ServerOptions;
-  /** The command that ends the server in place of `close()`. */
+  /** A command that terminates the server, used instead of `close()`. */
   lastCommand?: Words;
   runsAllCommands?: boolean;
 }
 
 export interface Leftovers {
-  /** The files, sockets and threads that the process has more than before the start, right after the end. */
+  /**
+   * The files and sockets (and, in `threads`, the number of threads) that exist right after the server has closed but
+   * did not exist before it started.
+   */
   files: string[];
   threads: number;
-  /** How much the resident memory has fallen with the end, without a garbage collection. */
+  /** The decrease in resident memory (RSS) caused by closing the server, without a garbage collection. */
   returnedBytes: number;
-  /** The size of the shared memory that is still referred to. */
+  /** The size of the shared memory that is still referenced. */
   heldBytes: number;
-  /** The codes of the errors of calls after the end. */
+  /** The error codes of calls made after the server has closed. */
   codes: string[];
 }
 
@@ -51,7 +55,7 @@ const OTHER_COMMANDS = [
 
 function openFiles(): string[] {
   const paths = readdirSync('/proc/self/fd').map((name) => `/proc/self/fd/${name}`);
-  // One of them was that of the listing itself.
+  // Skip the descriptor that readdirSync itself used, which is closed by now.
   return paths.filter((path) => lstatSync(path, { throwIfNoEntry: false })).map((path) => readlinkSync(path));
 }
 
@@ -60,7 +64,7 @@ function sharedBytes(): number {
   return summaries.reduce((sum, text) => sum + Number(/byteLength\]?: (\d+)/.exec(text)![1]), 0);
 }
 
-/** Each command may leave something in its module (src/env/module-state.ts). */
+/** Runs every command, because any command may retain references in module-level state (src/env/module-state.ts). */
 async function runAllCommands(client: Redis): Promise<void> {
   const bytesOf = (word: string) => Buffer.from(word, 'latin1');
   const call = async ([name, ...words]: Words): Promise<string> => {
@@ -74,7 +78,7 @@ async function runAllCommands(client: Redis): Promise<void> {
     const lines = Array.from({ length: LINES_PER_COMMAND }, () => [
       ...generator.sample(typeOfGroup(command.spec.group)),
       ...generator.sample(typeOfGroup(command.spec.group)),
-      // In a transaction no command blocks.
+      // Wrap the command in a transaction, where blocking commands do not block.
       ['MULTI'],
       generator.line(command),
       ['EXEC'],
@@ -88,7 +92,7 @@ async function runAllCommands(client: Redis): Promise<void> {
   await call(['VSIM', 'graph', ...vector(), 'EF', '16']);
 }
 
-/** Returns all that a program can get from a server. */
+/** Uses the server, and returns every kind of object that a program can obtain from it. */
 async function use(server: SkeinServer) {
   const { db } = server;
   const client = new Redis({ ...ioredisOptions(server), retryStrategy: null }).on('error', () => {});
@@ -134,7 +138,8 @@ async function fill({ db }: SkeinServer): Promise<void> {
   await waitUntil('the rewrite has ended', async () => /aof_rewrites:[1-9]/.test(String(await db.async.call('INFO'))));
 }
 
-// These make Node.js open what it keeps for good: the pipes of its event loop, and its pool of threads.
+// Before taking the baseline, make Node.js create the resources that it never releases: the pipes of its event loop,
+// and its thread pool.
 await readdir('.');
 await (await createServer()).close();
 const before = { files: openFiles(), threads: readdirSync('/proc/self/task').length };
@@ -147,7 +152,7 @@ else await Promise.allSettled([held.client.call(lastCommand[0], ...lastCommand.s
 const returnedBytes = residentBytes - process.memoryUsage.rss();
 const files = openFiles().filter((file) => !before.files.includes(file));
 const threads = readdirSync('/proc/self/task').length - before.threads;
-// The clock must not read the memory that has been returned.
+// Advancing the clock of a closed server must not read memory that has been returned to the OS.
 if (!options.ownThread) await server.clock.advance(1);
 const calls = [
   async () => server.db.get('k'),

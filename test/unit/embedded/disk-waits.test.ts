@@ -1,4 +1,4 @@
-/** Waits for the disk in an embedded server, whose clock can differ from the system clock. */
+/** Tests waiting for disk writes in an embedded server, whose clock can differ from the system clock. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -21,7 +21,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     return Number(/blocked_clients:(\d+)/.exec(await client.info('clients'))![1]);
   }
 
-  /** Resolves when the command waits in the server. */
+  /** Sends BLPOP, and resolves once the client is blocked in the server. */
   async function block(seconds: number): Promise<{ reply: Promise<unknown> }> {
     const reply = waiter.blpop('jobs', seconds).catch((error) => error);
     while ((await blockedClients()) === 0);
@@ -48,7 +48,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     await server.clock.freeze(new Date(YEAR_2001));
     await client.set('k', 'v', 'PX', 2);
     const { reply } = await block(0.002);
-    // Real time passes, and housekeeping goes on.
+    // Let real time pass, during which the server's periodic tasks keep running.
     for (const end = realNow() + 10; realNow() < end; ) await client.ping();
     expect(await client.time()).toEqual([String(YEAR_2001 / 1000), '0']);
     await server.clock.advance(1);
@@ -92,7 +92,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     const { reply } = await block(3600);
     vi.useFakeTimers();
     vi.advanceTimersByTime(3_601_000);
-    // No command tells the server of the step.
+    // The server must detect the clock jump by itself, without receiving a command.
     expect(await reply).toBe(null);
     expect(await client.get('k')).toBe(null);
     expect(vi.getTimerCount()).toBe(0);

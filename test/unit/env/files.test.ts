@@ -83,7 +83,7 @@ test.each([
   ['in the pool', (content: Buffer) => replaceFileInPool(`${directory}/m`, content)],
 ])('a file that a reader has open for a moment is replaced %s', async (_, replace) => {
   await replace(Buffer.from('one'));
-  // The reader goes on for 20 ms after the replacement has begun.
+  // The reader keeps the file open for 20 ms after the replacement has begun.
   const reader = new Worker(
     `const fs = require('node:fs'), { parentPort, workerData: directory } = require('node:worker_threads');
      const fd = fs.openSync(directory + '/m', 'r');

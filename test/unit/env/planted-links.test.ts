@@ -1,4 +1,7 @@
-/** Another user who may write the directory replaces a new file by a link, to get the rights of the link's target. */
+/**
+ * Tests a symlink attack: another user with write access to the directory replaces a new file with a symbolic link, so
+ * that the server would change the permissions of the link's target.
+ */
 import fs from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';

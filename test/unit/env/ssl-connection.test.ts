@@ -1,4 +1,7 @@
-/** Who owns an SSL, how much it holds, and what it leaves in OpenSSL's queue of errors. */
+/**
+ * Tests the ownership of OpenSSL's `SSL` objects, how much data they buffer, and what they leave in OpenSSL's error
+ * queue.
+ */
 import { describe, expect, test } from 'vitest';
 import { type OpenSsl, OpenSslError, openSsl, STAGING_BYTES } from '../../../src/env/openssl.ts';
 import { RECORD_BYTES, SSL_RESULT, SslConnection } from '../../../src/env/ssl-connection.ts';
@@ -29,7 +32,7 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
   const library = openSsl() as OpenSsl;
   const plain = Buffer.alloc(RECORD_BYTES);
 
-  /** Returns a connection whose context is freed already, and the changes that its census has seen. */
+  /** Returns a connection whose context has already been freed, and the changes reported to its `census` callback. */
   function accept() {
     const changes: number[] = [];
     const census = (change: number): void => void changes.push(change);

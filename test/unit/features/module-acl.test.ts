@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { SearchServer } from './search/search-server.ts';
 
 /**
- * `redis` has the categories that the modules of Redis 8 declare. `added` has those that Skein derives from the flags,
- * so that a rule such as `-@write` covers every write.
+ * `redis` lists the categories that the modules of Redis 8 declare. `added` lists the categories that Skein derives
+ * from the command flags, so that a rule such as `-@write` covers every write.
  */
 const CATEGORIES: [redis: string, added: string, commands: string][] = [
   ['search', 'write slow', 'ft.create ft.alter ft.aliasadd ft.aliasupdate ft.aliasdel'],

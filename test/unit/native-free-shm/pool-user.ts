@@ -1,6 +1,6 @@
 /**
- * Random work on an arena of a shared pool. Every block has a pattern, so a page that is handed out twice or returned
- * too early shows.
+ * Performs random allocations and releases in an arena of a shared pool. Every block is filled with a pattern, which
+ * reveals a page that is allocated twice or returned to the pool too early.
  */
 import { Arena, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
 import { checkMemory } from '../../../native-free-shm/memory/memory-checker.ts';
@@ -8,7 +8,7 @@ import type { DiscardPages, PoolMemory } from '../../../native-free-shm/memory/p
 
 const SIZES = [48, 700, 5000, 16_000, 20_000, 65_536, 300_000];
 
-/** Does to the bytes what the system does. */
+/** Simulates the OS discarding pages, by filling them with zeros. */
 export const zeroPages: DiscardPages = (bytes) => bytes.fill(0) !== null;
 
 export class PoolUser {
@@ -24,7 +24,8 @@ export class PoolUser {
   }
 
   /**
-   * Reserves space for some blocks, lets `meanwhile` happen, and allocates them. Returns false if the pool was full.
+   * Reserves space for some blocks, calls `meanwhile`, and then allocates the blocks. Returns false if the pool was
+   * full.
    */
   grow(meanwhile = () => {}): boolean {
     const bytes = SIZES[this.random() % SIZES.length];
@@ -49,7 +50,10 @@ export class PoolUser {
     }
   }
 
-  /** Throws if the arena's checker disagrees. No other thread may use the pool meanwhile. */
+  /**
+   * Throws if `checkMemory` finds corruption or a different number of live blocks. No other thread may use the pool
+   * during the check.
+   */
   check(): void {
     if (checkMemory(this.memory).liveBlocks !== this.blocks.length) throw new Error('the arena has other blocks');
   }

@@ -1,4 +1,4 @@
-/** The end of every reply that the reply writer can write is found. */
+/** Checks that the end of a reply is found correctly for every reply that ReplyWriter can produce. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { replyEnd } from '../../../src/resp/reply-end.ts';

@@ -8,7 +8,10 @@ export interface ModelLimits {
   maxBulkBytes: number;
 }
 
-/** A command (its words; none for an empty one), an error, or 'more' = the frame is not complete. */
+/**
+ * The result of parsing one frame: a command (`words` is empty for an empty command), a protocol error, or 'more' if
+ * the frame is incomplete.
+ */
 export type ModelStep = { words: string[]; canonical: boolean; end: number } | { error: string } | 'more';
 
 const MAX_LINE = 65536;
@@ -18,7 +21,10 @@ export function modelStep(input: string, limits: ModelLimits): ModelStep {
   return input[0] === '*' ? multibulk(input, limits) : inline(input);
 }
 
-/** Index of `mark`, as strchr finds it (a NUL ends the string); 'more' or an error when it is not there. */
+/**
+ * Returns the index of `mark` as strchr would find it (a NUL terminates the search). If `mark` is not found, returns
+ * 'more', or the error `tooBig` once the line is too long.
+ */
 function find(input: string, from: number, mark: string, tooBig: string): number | { error: string } | 'more' {
   const nul = input.indexOf('\0', from);
   const at = input.indexOf(mark, from);

@@ -28,7 +28,7 @@ function described(args: Args): string {
   return `frame ${JSON.stringify(words)}`;
 }
 
-/** Reads all of the input, which arrives in pieces that end at `cuts`, as a connection would. */
+/** Reads the whole input as a connection would, delivering it in chunks that end at the offsets in `cuts`. */
 function transcript(input: Buffer, cuts: number[], limits: ModelLimits): Transcript {
   const reader = readerWith(limits);
   const args = new Args(1);

@@ -1,4 +1,4 @@
-/** Connections to all machines, and what a reply says about the effect of its command. */
+/** Connection pools for all machines, and the classification of replies by whether the command took effect. */
 
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../../support/resp-client.ts';
@@ -15,14 +15,17 @@ const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
 const LINEARIZABLE = ['LOG', 'INDEX', 'LEASE'];
 /**
- * A machine with this many open requests gets new ones at a lower rate. They must not stop, because a stale read shows
- * only in a request sent after another leader's write.
+ * A machine with this many outstanding requests receives new requests at a lower rate. Requests must not stop entirely,
+ * because a stale read is detectable only in a request sent after another leader's write.
  */
 const CROWD = 16;
 const CROWDED_PAUSE_MS = 100;
 const MAX_OPEN = 60;
 
-/** Throws at an error that no client should get. */
+/**
+ * Classifies a reply as in Jepsen: 'ok' if the command took effect, 'fail' if it did not, and 'info' if the outcome is
+ * unknown. Throws on an error that no client should receive.
+ */
 export function outcomeOf(reply: Reply): Outcome {
   if (!(reply instanceof ReplyError) || RESULTS.test(reply.message)) return 'ok';
   if (NO_EFFECT.test(reply.message)) return 'fail';
@@ -47,7 +50,7 @@ export class GroupClients {
   readonly errors: Record<string, number> = {};
   private readonly pools: Pool[];
   private readonly roll: Roll;
-  /** Holds the target of the last MOVED for each area of keys. */
+  /** The target of the last MOVED redirect for each slot range (see `KeySet.area`). */
   private readonly hints: (Pool | undefined)[] = [];
 
   constructor(machines: readonly GroupMachine[], roll: Roll) {
@@ -62,8 +65,8 @@ export class GroupClients {
   }
 
   /**
-   * Runs `work` on a connection to some machine, in `mode` or a linearizable read mode. Returns undefined if there was
-   * no connection.
+   * Runs `work` on a connection to one of the running machines. The connection uses the read mode `mode`, or a random
+   * linearizable mode by default. Returns undefined if no connection was available.
    */
   async use<T>(area: number, work: (send: Send) => Promise<T>, mode?: Command): Promise<T | undefined> {
     const { usable, roll } = this;
@@ -76,7 +79,7 @@ export class GroupClients {
       while (pool.idle.at(-1)?.isLost) pool.idle.pop();
       const connection = pool.idle.pop() ?? (await pool.machine.connect());
       if (connection === null) return void (await pauseFor(CROWDED_PAUSE_MS));
-      // This call is not awaited, so that the commands after it reach a frozen server.
+      // Do not await this call, so that the following commands are also sent to a server that is stopped by SIGSTOP.
       void connection.callRaw(['CLIENT', 'CONSISTENCY', ...(mode ?? [pick(roll, LINEARIZABLE)])]).then(
         (reply) => reply[0] === 43 || connection.close(),
         () => {},
@@ -99,7 +102,8 @@ export class GroupClients {
       this.errors[code] = (this.errors[code] ?? 0) + 1;
       if (code === 'MOVED')
         this.hints[area] = this.pools.find(({ machine }) => [machine.address, machine.name].includes(address));
-      // After a failed CLIENT SNAPSHOT OFF, the connection would keep its snapshot.
+      // Close the connection after a failed CLIENT SNAPSHOT OFF, because it would otherwise keep reading from its
+      // snapshot.
       if (commands[i][2] === 'OFF') connection.close();
     }
     return replies;

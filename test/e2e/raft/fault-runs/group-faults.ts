@@ -1,6 +1,6 @@
 /**
- * The faults that can hit a group. Each function starts a fault and returns its repair. To add one, add an entry to
- * FAULTS.
+ * The faults that can be injected into a group. Each function injects a fault and returns a function that repairs it.
+ * To add a fault, add an entry to FAULTS.
  */
 import type { Roll } from '../../checkers/list-append-clients.ts';
 import type { GroupMachine } from './group-machine.ts';
@@ -46,7 +46,10 @@ async function endProcess(machine: GroupMachine, signal: 'SIGKILL' | 'SIGTERM'):
   return () => machine.start();
 }
 
-/** Kills all processes before it cuts the power, so that none of them sees a disk fail. */
+/**
+ * Simulates a power failure. Kills all processes before it cuts the power to the disks, so that no process observes a
+ * disk error.
+ */
 async function cutPower(machines: GroupMachine[]): Promise<Repair> {
   const restart = await together(machines.map((machine) => endProcess(machine, 'SIGKILL')));
   for (const { disk } of machines) disk.cutPower();
@@ -57,7 +60,7 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
   victim.isTaken = true;
   victim.disk.cutPower();
   return async () => {
-    // A member exits if it must read its files and cannot.
+    // The member may already have exited, because it exits when it needs to read its files and the read fails.
     await victim.end('SIGKILL', /(Raft cannot go on|The data cannot be loaded): .*(EIO|EROFS)/);
     await victim.disk.restore();
     await victim.start();
@@ -76,7 +79,10 @@ async function freeze({ victim }: Scene): Promise<Repair> {
   return async () => victim.signal('SIGCONT');
 }
 
-/** Sends an operator's command. Another fault may make it fail. */
+/**
+ * Sends an administrative command without waiting, and records its reply. The command may fail because of a concurrent
+ * fault.
+ */
 async function order({ group }: Scene, machine: GroupMachine, ...command: string[]): Promise<Repair> {
   void machine
     .ask(...command)
@@ -109,7 +115,10 @@ async function removeMember(scene: Scene): Promise<Repair> {
   };
 }
 
-/** The repair of this fault waits for the group, so the fault begins before other faults and ends after them. */
+/**
+ * The repair of this fault waits until the group is healthy, so the fault is injected before any overlapping fault and
+ * repaired after it.
+ */
 export const MEMBERSHIP = 'change of members';
 export const SPLIT = 'split';
 

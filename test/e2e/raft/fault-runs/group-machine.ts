@@ -1,4 +1,4 @@
-/** A host of the network with its own disk, and the server that runs there. */
+/** A host in the test network, with its own disk and the server process that runs on it. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -24,14 +24,14 @@ export class GroupMachine {
   /** True while a fault affects this machine's process or disk. */
   isTaken = false;
   readonly directory = `${this.disk.directory}/data`;
-  /** The settings by which the next start finds its group. */
+  /** The settings that tell the server at its next start how to create or find its group. */
   role: Options = {};
-  /** The next start runs this program in place of the present sources. */
+  /** If set, the next start runs this program instead of the current version. */
   program: ServerCommand | null = null;
   private readonly network: SwitchedNetwork;
   private readonly plan: RunPlan;
   private readonly processes: ServerProcess[] = [];
-  /** The process that should be alive. */
+  /** The process that is expected to be running, or null if the run has stopped it. */
   private current: ServerProcess | null = null;
 
   constructor(host: number, network: SwitchedNetwork, plan: RunPlan) {
@@ -44,7 +44,7 @@ export class GroupMachine {
     return this.network.addressOf(this.host);
   }
 
-  /** Only runs with a hosts file can resolve this name. */
+  /** The machine's host name, which resolves only in runs that mount their own hosts file. */
   get name(): string {
     return `member-${this.host}.test`;
   }
@@ -54,7 +54,7 @@ export class GroupMachine {
     mkdirSync(this.directory);
   }
 
-  /** Takes all free space of the disk. Returns the function that gives it back. */
+  /** Allocates all free space on the disk. Returns a function that releases the space. */
   fillDisk(): () => void {
     const filler = `${this.disk.directory}/filler`;
     // fallocate fails, but keeps all blocks that it has allocated.
@@ -62,7 +62,10 @@ export class GroupMachine {
     return () => rmSync(filler);
   }
 
-  /** Starts on an empty directory. Without `member`, it creates the group. */
+  /**
+   * Starts the server with an empty data directory. It joins the group of `member`, or creates a group if `member` is
+   * omitted.
+   */
   join(member?: GroupMachine): Promise<void> {
     this.wipe();
     this.role = member ? { 'raft-join': `${member.address}:${PORT}` } : { raft: 'yes' };
@@ -70,7 +73,7 @@ export class GroupMachine {
     return this.start();
   }
 
-  /** Does not wait until the server is ready. */
+  /** Starts the server, without waiting until it is ready. */
   async start(): Promise<void> {
     const { command: present, nodeOptions, env } = planted(this.plan.plants ?? []);
     const command = this.program ?? present;
@@ -108,7 +111,10 @@ export class GroupMachine {
     this.current?.signal(signal);
   }
 
-  /** Stops the server. It may already have exited with status 1 if its log matches `excuse`. */
+  /**
+   * Stops the server with `signal`, and throws if it exits in an unexpected way. Exit status 1 is accepted if the
+   * server's log matches `excuse`.
+   */
   async end(signal: 'SIGKILL' | 'SIGTERM', excuse?: RegExp): Promise<void> {
     const server = this.current!;
     this.current = null;
@@ -119,7 +125,7 @@ export class GroupMachine {
       throw new Error(`the server of host ${this.host} ended with ${JSON.stringify(exit)}`);
   }
 
-  /** Returns null if nothing is listening. */
+  /** Connects to the server. Returns null if the connection cannot be established. */
   async connect(): Promise<RespClient | null> {
     const socket = net.connect({ host: this.address, port: PORT, timeout: 2 * TIMEOUT_MS });
     socket.on('timeout', () => socket.destroy(new Error('silent')));
@@ -129,7 +135,7 @@ export class GroupMachine {
     );
   }
 
-  /** A broken connection gives an error reply. */
+  /** Sends one command on a new connection. A connection failure is returned as a `ReplyError`, not thrown. */
   async ask(...command: Command): Promise<Reply> {
     const client = await this.connect();
     if (client === null) return new ReplyError('no connection');
@@ -139,8 +145,8 @@ export class GroupMachine {
   }
 
   /**
-   * Returns the INFO raft fields of each region, plus some of the node and the ids of the `members`. The list is empty
-   * if the server does not reply.
+   * Returns one object per region with its INFO raft fields, the node and group ids and versions, and the
+   * comma-separated ids of all `members`. The list is empty if the server does not reply.
    */
   async regions(): Promise<Record<string, string>[]> {
     const info = String(await this.ask('INFO', 'raft'));

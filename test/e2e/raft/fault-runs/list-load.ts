@@ -35,7 +35,7 @@ export class ListLoad implements CheckedLoad {
   readonly kinds: Record<string, number> = {};
   answered = 0;
   private readonly history: ListTransaction[] = [];
-  /** Holds the idle CLIENT ONCE sessions of each area. */
+  /** The idle CLIENT ONCE sessions of each slot range (see `KeySet.area`). */
   private readonly sessions: { name: string; number: number }[][];
   private readonly clients: GroupClients;
   private readonly roll: Roll;
@@ -71,8 +71,8 @@ export class ListLoad implements CheckedLoad {
   }
 
   /**
-   * `reply` holds the replies of the steps, null for a conflict, or an error. Returns whether the transaction took
-   * effect.
+   * Adds a transaction to the history. `reply` is the array of the steps' replies, null for a conflict, or an error.
+   * Returns true if the transaction is known to have taken effect.
    */
   private record(kind: string, callMs: number, steps: Steps, reply: Reply): boolean {
     const outcome = reply === null ? 'fail' : outcomeOf(reply);
@@ -116,7 +116,10 @@ export class ListLoad implements CheckedLoad {
     });
   }
 
-  /** Repeats a request at any member while its effect is unknown, and once more after its reply. */
+  /**
+   * Sends a request with CLIENT ONCE, and retries it on any member while its outcome is unknown. After a successful
+   * reply, sends it once more to check that the same reply is returned.
+   */
   private async once(set: KeySet, steps: Steps): Promise<void> {
     const session = this.sessions[set.area].pop() ?? { name: `{${set.keys[0]}}${this.values}`, number: 0 };
     const request = pick(this.roll, [asMulti, asScript])(steps);
@@ -135,7 +138,10 @@ export class ListLoad implements CheckedLoad {
     this.sessions[set.area].push(session);
   }
 
-  /** A read that may be `ms` old is a linearizable read that began `ms` earlier. */
+  /**
+   * Reads in STALE mode. A read that may be `ms` milliseconds stale is recorded as a linearizable read that started
+   * `ms` earlier.
+   */
   private async stale(set: KeySet, ms: number): Promise<void> {
     const reads = set.keys.map(readOf);
     const callMs = performance.now() - ms;

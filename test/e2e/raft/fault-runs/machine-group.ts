@@ -1,4 +1,4 @@
-/** The machines of a run, and conditions on all of them. */
+/** The machines of a fault run, with methods that wait for conditions on the whole group. */
 import { TIMEOUT_MS, waitUntil } from '../../../support/wait-until.ts';
 import { GroupMachine } from './group-machine.ts';
 import type { RunPlan } from './run-plan.ts';
@@ -36,7 +36,7 @@ export class MachineGroup {
     this.events.push(`${new Date().toISOString().slice(11, 23)} [${performance.now().toFixed(0)}] ${text}`);
   }
 
-  /** Makes the next wait throw the error. */
+  /** Records a failure, which the current or next call of `until` throws. Only the first failure is kept. */
   fail(error: Error): void {
     this.failure ??= error;
   }

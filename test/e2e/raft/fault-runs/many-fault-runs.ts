@@ -1,8 +1,10 @@
 /**
+ * Executes many Raft fault runs and prints their totals.
+ *
  *   npm run test:long -- raft-faults [--runs 200] [--seconds 30] [--parallel 1] [--seed N] [--kinds 'kill -9,split']
  *
- * A seed fixes the settings and the order of the faults, not the timing. An invalid run is still checked, but does not
- * count.
+ * A seed determines the settings and the order of the faults, but not the timing. A run with too little activity (see
+ * `isValid`) is still checked, but does not count towards `--runs`.
  */
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

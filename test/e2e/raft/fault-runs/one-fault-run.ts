@@ -1,4 +1,7 @@
-/** The process of one run. It takes a RunPlan as JSON, and prints a RunResult. run-in-namespace.ts starts it. */
+/**
+ * The entry point of one fault run, started by run-in-namespace.ts. Takes a RunPlan as a JSON argument, and prints a
+ * RunResult.
+ */
 import { pauseFor } from '../../../support/wait-until.ts';
 import { FAULTS, MEMBERSHIP, SPLIT } from './group-faults.ts';
 import { MachineGroup } from './machine-group.ts';
@@ -9,7 +12,7 @@ import { checkEnd, runAndReport } from './run-process.ts';
 import type { Repair } from './switched-network.ts';
 
 const MAX_EXTRA_SECONDS = 600;
-/** Lines in the servers' logs which show that the faults have reached these paths. */
+/** Server log messages that are counted to show that the faults have exercised these code paths. */
 const EFFECTS = {
   'snapshots installed': /installed the leader/g,
   rebuilds: /the data is loaded again/g,
@@ -30,7 +33,10 @@ function drawKind(): string {
   return kind === SPLIT && plan.regions === 1 ? drawKind() : kind;
 }
 
-/** Returns null if other faults already affect all members. */
+/**
+ * Injects a fault, preferably at a leader, and returns its repair function. Returns null if other faults already affect
+ * all members.
+ */
 async function begin(kind: string): Promise<Repair | null> {
   const free = group.members.filter(({ isTaken }) => !isTaken);
   const leaders = free.filter((member) => group.leaders.includes(member));
@@ -65,7 +71,8 @@ async function run(load: PacedLoad): Promise<RunResult> {
   const startMs = performance.now();
   const elapsed = () => (performance.now() - startMs) / 1000;
   const hasTime = () => elapsed() >= plan.seconds && load.answered >= MIN_RATE * plan.seconds;
-  // A planted fault can keep the other members from winning an election.
+  // Do not require a leader change in runs with planted faults, which can prevent the other members from winning an
+  // election.
   const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
   const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
   await untilWorking(load);

@@ -9,7 +9,7 @@ import { QueueLoad } from './queue-load.ts';
 import { diceFor, type Pace, type RunPlan } from './run-plan.ts';
 import { StringLoad } from './string-load.ts';
 
-/** Requests start in bursts: they race, and they share log entries, which saves CPU. */
+/** Requests start in bursts, so that they race with each other and share log entries, which saves CPU time. */
 const FULL_PACE: Pace = { burst: 10, burstMs: 30, crowd: Infinity, progress: 150 };
 const CROWDED_REQUESTS = 2;
 const NOISE = randomBytes(1_200_000);
@@ -21,7 +21,7 @@ export interface CheckedLoad {
   step(): Promise<unknown>;
   /** Performs the final read of these keys. Returns false if it must be retried. */
   readAll(set: KeySet): Promise<boolean>;
-  /** Throws at a violation. */
+  /** Checks the recorded history, and throws on a violation. */
   check(): void;
 }
 
@@ -49,7 +49,7 @@ export class PacedLoad {
     return this.loads.reduce((sum, load) => sum + load.answered, 0);
   }
 
-  /** Waits until the group has served some more operations. */
+  /** Waits until the group has served another `pace.progress` operations. */
   untilProgress(what: string): Promise<void> {
     const goal = this.answered + this.pace.progress;
     return this.group.until(`progress ${what}`, () => this.answered >= goal);
@@ -66,7 +66,9 @@ export class PacedLoad {
     }
   }
 
-  /** Fills the log, so that it is compacted. Only the digests check these keys. */
+  /**
+   * Writes a large value to grow the log and trigger compaction. These keys are checked only by the digest comparison.
+   */
   private writeBallast(): Promise<unknown> {
     const { roll } = this;
     const value = NOISE.subarray(0, roll(100) === 0 ? NOISE.length : roll(30_000));

@@ -1,4 +1,7 @@
-/** Producers and blocked consumers. Each job arrives once, and only a BLPOP with an unknown outcome can lose one. */
+/**
+ * A load of producers and blocking consumers. Each job must be delivered exactly once, except that a BLPOP with an
+ * unknown outcome may lose one job.
+ */
 import type { Outcome } from '../../checkers/list-append.ts';
 import type { Roll } from '../../checkers/list-append-clients.ts';
 import { type GroupClients, outcomeOf } from './group-clients.ts';

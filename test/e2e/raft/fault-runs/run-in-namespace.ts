@@ -1,4 +1,4 @@
-/** Starts a fault run in a process and a network namespace of its own. */
+/** Starts a fault run in a separate process with its own network namespace. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -16,7 +16,7 @@ export interface PassedRun {
   readonly faults: readonly string[];
   readonly leaderChanges: number;
   readonly longestWait?: { readonly what: string; readonly seconds: number };
-  /** Kinds of transactions, errors that clients got, and effects of the faults. */
+  /** Counts of transactions by kind, of client errors by code, and of the faults' effects in the server logs. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
@@ -26,7 +26,7 @@ export async function canRunFaults(): Promise<boolean> {
   return canMakeBridges() && canMakeDisks();
 }
 
-/** `flags` are further options of unshare. */
+/** Runs `program` with the plan and returns its result. `flags` are additional options for unshare(1). */
 export async function runInNamespace(plan: RunPlan, program = ONE_FAULT_RUN, ...flags: string[]): Promise<RunResult> {
   const node = [process.execPath, ...(plan.nodeOptions ?? []), fileURLToPath(program), JSON.stringify(plan)];
   const args = ['--pdeathsig', 'TERM', 'unshare', '--net', ...flags, ...node];

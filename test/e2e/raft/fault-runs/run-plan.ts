@@ -1,4 +1,4 @@
-/** What a seed decides before a run starts. */
+/** The parameters of a fault run, which are derived from its seed before the run starts. */
 import { createHash } from 'node:crypto';
 import type { Plant } from '../../../support/planted-server.ts';
 import type { Options } from '../../../support/server-process.ts';
@@ -11,7 +11,7 @@ export interface Pace {
   /** The clients start this many requests at once, every `burstMs`. */
   readonly burst: number;
   readonly burstMs: number;
-  /** Only a few requests start while more than this many have no reply. */
+  /** While more than this many requests are outstanding, each burst starts only a few requests. */
   readonly crowd: number;
   /** The group must serve this many operations at the start, and after each repair. */
   readonly progress: number;
@@ -30,7 +30,7 @@ export interface RunPlan {
   readonly electionMs: number;
   readonly settings: Options;
   readonly pace?: Pace;
-  /** Options of Node.js for the servers. */
+  /** Node.js command-line options for the servers and the run's own process. */
   readonly nodeOptions?: readonly string[];
   /** Restricts the run to these kinds of faults. */
   readonly kinds?: readonly string[];
@@ -39,12 +39,15 @@ export interface RunPlan {
 
 export const pick = <T>(roll: Roll, items: readonly T[]): T => items[roll(items.length)];
 
-/** Hashes the seed, because neighbouring seeds of `dice` give the same or similar numbers. */
+/**
+ * Returns a random number generator for one `purpose`. Hashes the seed, because adjacent seeds of `dice` produce
+ * identical or similar sequences.
+ */
 export function diceFor(seed: number, purpose: string): Roll {
   return dice(createHash('sha1').update(`${seed} ${purpose}`).digest().readInt32LE());
 }
 
-/** Odd seeds have several regions. */
+/** Derives a run plan from a seed. Plans for odd seeds use several regions. */
 export function planOf(seed: number, seconds = 30): RunPlan {
   const roll = diceFor(seed, 'plan');
   const regions = seed % 2 === 0 ? 1 : 4;

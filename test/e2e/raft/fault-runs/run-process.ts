@@ -1,12 +1,12 @@
-/** What the process of every run does around its faults. */
+/** The setup, final checks and reporting that the fault runs and the operator runs share. */
 import type { MachineGroup } from './machine-group.ts';
 import { PacedLoad } from './paced-load.ts';
 import type { RunResult } from './run-in-namespace.ts';
 import type { RunPlan } from './run-plan.ts';
 
 /**
- * Checks the histories, the data and the logs. Returns the counts of the run, with how often the logs match each of
- * `effects`.
+ * Checks the histories, the members' data and the logs. Returns the run's counters, including the number of log matches
+ * for each pattern in `effects`.
  */
 export async function checkEnd(
   group: MachineGroup,
@@ -28,7 +28,7 @@ export async function runAndReport(
   plan: RunPlan,
   run: (load: PacedLoad) => Promise<RunResult>,
 ): Promise<void> {
-  // A signal must not exit the process at once, because the disks must be unmounted.
+  // Turn signals into a failure of the run instead of exiting immediately, because the disks must be unmounted first.
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => group.fail(new Error(`ended by ${signal}`)));
   process.on('uncaughtException', (error) => group.fail(error));
   let load: PacedLoad | undefined;

@@ -1,4 +1,4 @@
-/** Pipelines of string commands, also over shards. Their history must be linearizable. */
+/** A load of pipelined string commands, including cross-shard commands. Their history must be linearizable. */
 
 import type { Command } from '../../../support/resp-client.ts';
 import { groupCommand, singleKeyCommand } from '../../checkers/concurrent-clients.ts';

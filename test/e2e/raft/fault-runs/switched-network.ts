@@ -53,7 +53,10 @@ export class SwitchedNetwork {
     return numbered(this.usedAddresses++);
   }
 
-  /** Gives a host another address. It may be one that another host has had, so this process forgets who had it. */
+  /**
+   * Assigns a new IP address to a host. Flushes this process's ARP cache, because another host may have used the
+   * address before.
+   */
   async move(host: number, address: string): Promise<void> {
     this.addresses[host] = address;
     await this.runAt(host, `ip address flush dev wire; ip address add ${address}/24 dev wire`);

@@ -1,6 +1,6 @@
 /**
- * Three members with the same `raft-peers`, as an orchestrator runs them. Nothing here sends a command that changes the
- * group.
+ * Three members with the same `raft-peers` list, managed as an orchestrator would manage them. This class never sends a
+ * command that changes the group's membership.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import type { OperatorPlan } from './operator-plan.ts';
 
 const HTTP_PORT = 8079;
 const HOSTS = '/etc/hosts';
-/** Every start logs this line, before the server answers a client. */
+/** Matches the line with the group id that a server logs at every start, before it serves a client. */
 const START_LINE = /Raft node \d+ of the (?:new )?group (\w+)/g;
 
 export class ListedGroup extends MachineGroup {
@@ -28,7 +28,8 @@ export class ListedGroup extends MachineGroup {
   }
 
   protected override async found(machines: GroupMachine[]): Promise<void> {
-    // Only the mount namespace of this run sees the file. It needs no name once it is mounted.
+    // Bind-mount a temporary file over /etc/hosts, visible only in this run's mount namespace. The file can be unlinked
+    // once it is mounted.
     execFileSync('sh', ['-ec', `file=$(mktemp); mount --bind "$file" ${HOSTS}; rm "$file"`]);
     for (const machine of machines) {
       machine.wipe();
@@ -39,8 +40,8 @@ export class ListedGroup extends MachineGroup {
   }
 
   /**
-   * Starts a member, and does not wait for it. A list of addresses has the present ones, but running members keep their
-   * old list.
+   * Starts a member without waiting for it. If `raft-peers` lists IP addresses, this member gets the current addresses,
+   * while running members keep their old list.
    */
   async launch(machine: GroupMachine): Promise<void> {
     const peers = this.machines.map(({ name, address }) => (this.plan.listsNames ? name : address));
@@ -49,13 +50,13 @@ export class ListedGroup extends MachineGroup {
     this.publishNames();
   }
 
-  /** A name resolves only while its server runs, as that of a pod does. */
+  /** Rewrites the hosts file. As with a Kubernetes pod, a name resolves only while its server is running. */
   publishNames(): void {
     const running = this.machines.filter(({ isUp }) => isUp);
     writeFileSync(HOSTS, running.map(({ name, address }) => `${address} ${name}\n`).join(''));
   }
 
-  /** Returns the status and the body of /readyz, such as `200 ok`, or the error of the connection. */
+  /** Returns the status code and body of /readyz, such as `200 ok`, or the message of the connection error. */
   readiness({ address }: GroupMachine): Promise<string> {
     return new Promise<string>((resolve, reject) => {
       const options = {
@@ -76,7 +77,7 @@ export class ListedGroup extends MachineGroup {
     return this.until(`host ${machine.host} is ready`, async () => (await this.readiness(machine)).startsWith('200'));
   }
 
-  /** Every wait also fails as soon as there has been a second group. */
+  /** Waits for a condition, and also throws as soon as the logs show that a second group was created. */
   override async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const startMs = performance.now();
     await super.until(what, () => {
@@ -113,7 +114,10 @@ export class ListedGroup extends MachineGroup {
     await this.untilLed();
   }
 
-  /** Waits until the running members have a leader among them, and have stored all that it had in its log then. */
+  /**
+   * Waits until the running members have a leader, and have stored and committed every entry that was in the leader's
+   * log at that time.
+   */
   async untilCurrent(): Promise<void> {
     const running = this.machines.filter(({ isUp }) => isUp);
     for (let region = 0; region < this.plan.regions; region++) {
@@ -121,7 +125,7 @@ export class ListedGroup extends MachineGroup {
       await this.until(`the running members are current in region ${region}`, async () => {
         const views = await Promise.all(running.map(async (machine) => (await machine.regions())[region] ?? {}));
         goal ??= views.find(({ state }) => state === 'leading');
-        // A log entry that is stored but not committed may be one of an earlier leader.
+        // Also require the commit index, because a stored but uncommitted entry may be from an earlier leader.
         const has = (view: Record<string, string>) =>
           ['stored_index', 'commit_index'].every((field) => Number(view[field]) >= Number(goal?.['last_index']));
         return views.every(has);

@@ -1,8 +1,11 @@
 /**
- *   npm run test:long -- raft-operator-faults [--runs 100] [--parallel 3] [--seed N] [--faults 2] [--kinds
- *   'upgrade,wiped disk']
+ * Executes many runs with operator faults and prints their totals.
  *
- * A seed fixes the settings, the faults and their details, not the timing. `--faults` is their number in each run.
+ *   npm run test:long -- raft-operator-faults [--runs 100] [--parallel 3] [--seed N] [--faults 2]
+ *     [--kinds 'upgrade,wiped disk']
+ *
+ * A seed determines the settings, the faults and their details, but not the timing. `--faults` is the number of faults
+ * in each run.
  */
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

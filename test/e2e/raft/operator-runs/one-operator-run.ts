@@ -1,4 +1,4 @@
-/** The process of one run. It takes an OperatorPlan as JSON, and prints a RunResult. */
+/** The entry point of one operator run. Takes an OperatorPlan as a JSON argument, and prints a RunResult. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { diceFor, pick } from '../fault-runs/run-plan.ts';
@@ -7,7 +7,7 @@ import { ListedGroup } from './listed-group.ts';
 import { FATAL_FAULTS, OPERATOR_FAULTS, UPGRADE } from './operator-faults.ts';
 import type { OperatorPlan } from './operator-plan.ts';
 
-/** Lines in the servers' logs which show that the faults have reached these paths. */
+/** Server log messages that are counted to show that the faults have exercised these code paths. */
 const EFFECTS = {
   'members replaced': /replaces node/g,
   'old copies noticed': /its disk is an old copy/g,
@@ -17,7 +17,8 @@ const EFFECTS = {
 const plan: OperatorPlan = JSON.parse(process.argv[2]);
 if (plan.kinds.includes(UPGRADE) !== (plan.previous !== undefined))
   throw new Error('A plan has the previous version if, and only if, it has an upgrade.');
-// The new mount namespace has copied the disks of other tests, which could then not be unmounted and checked again.
+// The new mount namespace inherited the mounts of other tests' disks. Unmount these copies, which would prevent those
+// tests from unmounting and rechecking their disks.
 for (const [path] of readFileSync('/proc/self/mounts', 'utf8').matchAll(/\S*\/skein-disk-\S*/g))
   spawnSync('umount', ['--lazy', path]);
 const group = new ListedGroup(plan);

@@ -1,6 +1,6 @@
 /**
- * What operators and orchestrators do to a group. Each function returns when all servers run again: the rest is up to
- * the group.
+ * The disruptions that operators and orchestrators cause in a group. Each function returns once all servers are running
+ * again. The group must then recover by itself.
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import type { Command } from '../../../support/resp-client.ts';
@@ -22,10 +22,13 @@ export interface Scene {
 
 type Fault = (scene: Scene) => Promise<void>;
 
-/** A machine that vanishes closes no connection, so the others do not learn of its end. */
+/**
+ * The ways to stop a server. With 'vanishes', its packets are dropped before it is killed, so the other members do not
+ * see its connections close.
+ */
 const ENDS = ['SIGTERM', 'SIGKILL', 'vanishes'] as const;
 
-/** Ends the server of `machine`, and moves the machine to `address`. */
+/** Stops the server on `machine`, and moves the machine to `address` if one is given. */
 async function stop({ group }: Scene, machine: GroupMachine, end: (typeof ENDS)[number], address?: string) {
   const { host } = machine;
   group.note(`host ${host}: ${end}${address ? `, moves to ${address}` : ''}`);
@@ -45,7 +48,10 @@ async function moveOne(scene: Scene): Promise<void> {
   await group.launch(victim);
 }
 
-/** Members with names may also get each other's addresses. The guide rules that out for a list of addresses. */
+/**
+ * Restarts all members at new addresses. Members listed by name may also swap addresses, which the guide forbids if
+ * `raft-peers` lists IP addresses.
+ */
 async function moveAll(scene: Scene): Promise<void> {
   const { group, plan, roll } = scene;
   const { machines, network } = group;
@@ -68,7 +74,10 @@ async function wipeDisk(scene: Scene): Promise<void> {
   await group.launch(victim);
 }
 
-/** Copies the directory as the snapshot of a volume does. Returns the function that puts the copy back. */
+/**
+ * Copies the data directory while the server is stopped, like a volume snapshot. Returns a function that restores the
+ * copy.
+ */
 function copyDisk(machine: GroupMachine): () => void {
   const copy = `${machine.directory}-copy`;
   machine.signal('SIGSTOP');
@@ -86,8 +95,8 @@ async function restoreOldCopy(scene: Scene): Promise<void> {
   await load.untilProgress('after the copy');
   await stop(scene, victim, pick(roll, ENDS));
   putBack();
-  // An old copy and a member that lags would be a majority without some acknowledged writes, which is outside the
-  // guarantee.
+  // Wait until the other members have caught up. A restored copy and a lagging member would form a majority that lacks
+  // acknowledged writes, a case that the guarantee excludes.
   await group.untilCurrent();
   await group.launch(victim);
 }
@@ -98,8 +107,8 @@ function inSomeOrder({ group, roll }: Scene): GroupMachine[] {
 }
 
 /**
- * Stops the next member as soon as /readyz of the last one answers 200. The two that run must then be able to serve
- * alone.
+ * Performs a rolling restart, stopping the next member as soon as /readyz of the previous member returns 200. The two
+ * running members must then be able to serve on their own.
  */
 async function restartInTurn(scene: Scene): Promise<void> {
   const { group, load, roll } = scene;
@@ -114,8 +123,8 @@ async function restartInTurn(scene: Scene): Promise<void> {
 }
 
 /**
- * Fills the disks, and waits until their members say so. An orchestrator may then restart one. Returns the function
- * that frees the space.
+ * Fills the disks, and waits until their members report `disk-full`. Sometimes also restarts the victim, as an
+ * orchestrator might. Returns a function that frees the space.
  */
 async function fillDisks(scene: Scene, machines: GroupMachine[]): Promise<() => void> {
   const { group, roll, victim } = scene;
@@ -136,7 +145,7 @@ async function fillDisks(scene: Scene, machines: GroupMachine[]): Promise<() => 
   };
 }
 
-/** Waits until some member gives a reply that matches, as JSON. */
+/** Repeats the command on all members until the JSON form of a reply matches `wanted`. */
 function untilReply({ group }: Scene, command: Command, wanted: RegExp): Promise<void> {
   return group.until(`${wanted} for ${command.join(' ')}`, async () => {
     for (const machine of group.machines) if (wanted.test(JSON.stringify(await machine.ask(...command)))) return true;
@@ -167,7 +176,10 @@ const atFirstMember =
   (scene) =>
     fault({ ...scene, victim: scene.group.machines[0] });
 
-/** The group of a run with this fault begins with the previous version, and each restart brings the present one. */
+/**
+ * In a run with this fault, the group starts with the previous version, and a rolling restart upgrades each member to
+ * the current version.
+ */
 export const UPGRADE = 'upgrade';
 
 export const OPERATOR_FAULTS: Readonly<Record<string, Fault>> = {
@@ -183,7 +195,7 @@ export const OPERATOR_FAULTS: Readonly<Record<string, Fault>> = {
   [UPGRADE]: restartInTurn,
 };
 
-/** No group can survive these faults. They show that the checks notice a loss. */
+/** Faults that no group can survive. They verify that the checks detect data loss. */
 export const FATAL_FAULTS: Readonly<Record<string, Fault>> = {
   'stale disks everywhere': async (scene) => {
     const { group, load } = scene;

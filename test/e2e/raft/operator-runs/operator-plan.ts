@@ -1,30 +1,34 @@
-/** What a seed decides before a run with an operator's faults starts. */
+/** The parameters of an operator run, which are derived from its seed before the run starts. */
 import type { ServerCommand } from '../../../support/server-command.ts';
 import { type RunResult, runInNamespace } from '../fault-runs/run-in-namespace.ts';
 import { diceFor, type Pace, pick, type RunPlan } from '../fault-runs/run-plan.ts';
 import { OPERATOR_FAULTS, UPGRADE } from './operator-faults.ts';
 
 export interface OperatorPlan extends RunPlan {
-  /** The faults, in their order. */
+  /** The faults to inject, in order. */
   readonly kinds: readonly string[];
-  /** True if `raft-peers` has names, and false if it has IP addresses. */
+  /** True if `raft-peers` lists host names, and false if it lists IP addresses. */
   readonly listsNames: boolean;
-  /** The group begins with this version. A plan with an upgrade needs it. */
+  /** The version that the group starts with. Required if the plan includes an upgrade. */
   readonly previous?: ServerCommand;
 }
 
 /**
- * These processes live for seconds, so the optimizing compilers and the threads of the collector would cost more than
- * they gain.
+ * Node.js options that disable V8's optimizing compilers and parallel garbage collection. The processes run for only
+ * seconds, so these would cost more CPU time than they save.
  */
 const SHORT_LIVED = ['--no-turbofan', '--no-maglev', '--single-threaded-gc'];
 
 /**
- * Few large bursts share their log entries, which keeps a run cheap. On an overloaded machine the clients hold back.
+ * Infrequent large bursts share log entries, which keeps a run cheap. The low `crowd` limit throttles the clients on an
+ * overloaded machine.
  */
 const PACE: Pace = { burst: 16, burstMs: 200, crowd: 8, progress: 80 };
 
-/** Draws `count` different faults from `among`. An upgrade comes first, so that the others hit the present version. */
+/**
+ * Derives a plan with `count` distinct faults from `among`. An upgrade is always first, so that the other faults affect
+ * the current version.
+ */
 export function operatorPlanOf(seed: number, count = 2, among = Object.keys(OPERATOR_FAULTS)): OperatorPlan {
   const roll = diceFor(seed, 'operator plan');
   const regions = pick(roll, [1, 1, 1, 2]);

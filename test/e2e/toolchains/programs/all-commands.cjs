@@ -1,4 +1,7 @@
-/** Calls each command that is safe with made-up arguments, and prints how many there were and the failures that the server has logged. */
+/**
+ * Calls every safe command with dummy arguments. Prints the number of commands and the internal errors that the server
+ * logged.
+ */
 const { connect } = require('node:net');
 const { createServer } = require('skein-server');
 

@@ -1,6 +1,7 @@
 /**
- * A test file for Jest with ES modules, of which several copies run in one process. Jest may keep the modules of a
- * finished file, and this one makes sure of it. servers-reporter.cjs counts the memory that is left.
+ * A Jest test file (ES module), of which several copies run in one process. Jest may retain the modules of a finished
+ * test file; this file forces that case by storing its servers in the outer global object. servers-reporter.cjs counts
+ * the shared buffers that remain.
  */
 import { runInThisContext } from 'node:vm';
 import { createServer } from 'skein-server';

@@ -1,9 +1,12 @@
-/** A program that prints what works. It is also the file of its own worker thread. */
+/**
+ * Prints whether servers and attached threads work in this runtime. This file is also the entry point of its own worker
+ * thread.
+ */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { attach, createServer } from 'skein-server';
 import useServers from './use-servers.cjs';
 
-/** Resolves with the value that an attached thread has read, or with the code of the refusal. */
+/** Resolves with the value that an attached thread has read, or with the error code if attaching fails. */
 async function useThread() {
   const server = await createServer({ port: false });
   try {

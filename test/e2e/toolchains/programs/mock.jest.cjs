@@ -1,4 +1,7 @@
-/** Runs under Jest, once in each environment. The first test has the first server of its file. */
+/**
+ * Runs under Jest, once in each test environment. The first test must stay first, because it covers the start of the
+ * file's first server.
+ */
 const { setImmediate } = require('node:timers');
 const Redis = require('skein-server/ioredis-mock');
 

@@ -1,4 +1,4 @@
-/** Starts a server with the options in its argument, turns the journal on, and prints the first error. */
+/** Starts a server with the JSON options in the first argument, enables the AOF, and prints the first error. */
 const { createServer } = require('skein-server');
 
 async function main() {

@@ -1,18 +1,21 @@
-/** What each toolchain must be able to do with the package. It is plain JavaScript, because it runs where TypeScript does not. */
+/**
+ * Exercises the package features that must work under every toolchain. This file is plain JavaScript, because some
+ * toolchains do not run TypeScript.
+ */
 const assert = process.getBuiltinModule('node:assert');
 const { existsSync, mkdtempSync, rmSync } = process.getBuiltinModule('node:fs');
 const { connect } = process.getBuiltinModule('node:net');
 const { tmpdir } = process.getBuiltinModule('node:os');
 const { join } = process.getBuiltinModule('node:path');
 
-/** Deno cannot keep a journal, so its servers keep snapshots. */
+/** The AOF is not supported in Deno, so servers use RDB snapshots there. */
 const STORAGE = 'deno' in process.versions ? { save: '3600 1' } : { appendonly: true };
 const RECURSION = 'local function f(n) return 1 + f(n + 1) end return f(1)';
-/** The payload of {"a":1} in the form of Redis 8.8. */
+/** The DUMP payload of the JSON document {"a":1} in the CBOR encoding of Redis 8.8, in hex. */
 const IN_CBOR = '078145e25238df912c040504a1616101000b00de5ccf754fe9c249';
 const FOUND = '*2\r\n:1\r\n$6\r\nshoe:1';
 
-/** Sends an inline command over a new socket, and resolves with the reply as it is sent. */
+/** Sends an inline command over a new socket, and resolves with the raw RESP reply. */
 function send(server, command) {
   return new Promise((resolve, reject) => {
     let text = '';

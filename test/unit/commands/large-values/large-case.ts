@@ -1,7 +1,7 @@
 /** Cases for commands on large values. test/unit/commands/large-data.test.ts runs them. */
 export type Word = string | number | Buffer;
 export type Command = readonly Word[];
-/** Commands for data of n elements. */
+/** Generates the commands for a data set of `n` elements. */
 export type Make = (n: number) => Iterable<Command>;
 
 export interface LargeCase {
@@ -15,14 +15,14 @@ export interface LargeCase {
   readonly run: (n: number, last: Buffer) => Iterable<Command>;
 }
 
-/** Cases that share their data. They must not change it. */
+/** Cases that share the data created by `fill`. The cases must not modify that data. */
 export interface LargeGroup {
   readonly subject: string;
   readonly fill: Make;
   readonly cases: readonly LargeCase[];
 }
 
-/** Encodes a command. Fast for millions of words. Strings are latin1. */
+/** Encodes a command as RESP, efficiently even for millions of arguments. Strings are encoded as latin1. */
 export function encode(command: Command): Buffer {
   const parts: Buffer[] = [];
   let text = `*${command.length}\r\n`;
@@ -42,14 +42,17 @@ export function encode(command: Command): Buffer {
 /** Elements per command while data is created. */
 const BATCH = 1000;
 
-/** `element(0)` … `element(n - 1)`, one after the other. */
+/** Returns `element(0)` … `element(n - 1)`. The results of several `elements` functions are interleaved. */
 export function words(n: number, ...elements: ((i: number) => Word)[]): Word[] {
   const all: Word[] = [];
   for (let i = 0; i < n; i++) for (const element of elements) all.push(element(i));
   return all;
 }
 
-/** The command `head` for n elements, in several batches. */
+/**
+ * Yields commands that consist of `head` and the arguments for up to BATCH elements, until all `n` elements are
+ * covered.
+ */
 export function* inBatches(n: number, head: readonly Word[], ...elements: ((i: number) => Word)[]): Iterable<Command> {
   for (let from = 0; from < n; from += BATCH) {
     const shifted = elements.map((element) => (i: number) => element(from + i));
@@ -57,12 +60,15 @@ export function* inBatches(n: number, head: readonly Word[], ...elements: ((i: n
   }
 }
 
-/** One command for each of n numbers. */
+/** Yields `command(i)` for each i from 0 to n - 1. */
 export function* each(n: number, command: (i: number) => Command): Iterable<Command> {
   for (let i = 0; i < n; i++) yield command(i);
 }
 
-/** A scattered number below n. It is different for each i below n, unless n is a multiple of the factor. */
+/**
+ * Maps `i` to a pseudo-random index below `n`. The mapping is a permutation of 0 … n - 1, unless `n` is a multiple of
+ * the multiplier.
+ */
 export function scattered(i: number, n: number): number {
   return (i * 7_368_787) % n;
 }

@@ -1,6 +1,6 @@
 /**
- * All cases of commands on large values, and the commands that need none. test/unit/commands/large-data.test.ts finds
- * missing ones.
+ * Lists all cases of commands on large values, and the commands that need no case.
+ * test/unit/commands/large-data.test.ts reports commands that are in neither list.
  */
 
 import { LARGE_BLOOM } from './large-bloom.ts';
@@ -20,7 +20,7 @@ const SHA = 'f'.repeat(40);
 
 const CHANNELS: LargeGroup = {
   subject: 'channels',
-  // a million replies exceed the default output buffer limit of subscribers
+  // Disable the output buffer limit of subscribers, because a million replies exceed the default.
   fill: () => [['CONFIG', 'SET', 'client-output-buffer-limit', 'pubsub 0 0 0']],
   cases: [
     one('subscribe', (n) => ['SUBSCRIBE', ...words(n, channel)]),
@@ -54,7 +54,10 @@ const CHANNELS: LargeGroup = {
   ],
 };
 
-/** Number of functions in the library. There are few, because the engine checks all of them when it loads one. */
+/**
+ * Number of functions in the library. It is small because the engine checks all existing functions whenever it loads a
+ * function.
+ */
 const functions = (n: number) => Math.ceil(n / 1000);
 const library = (n: number) => {
   const register = (i: number) => `redis.register_function('f${i}', function() return ${i} end)\n`;

@@ -4,7 +4,7 @@ import { each, inBatches, type LargeCase, type LargeGroup, many, onCopy, one, on
 const element = (i: number) => `element:${i}`;
 const half = (n: number) => n >> 1;
 
-/** For moves to key `u`. */
+/** Setup for commands that move elements to key `u`: deletes `u` and copies `a` to `t`. */
 const DROPS_U = {
   before: () => [
     ['DEL', 'u'],

@@ -18,7 +18,7 @@ const member = (i: number) => `member:${i}`;
 const score = (i: number) => scattered(i, 1_000_003) / 4;
 const lexicalMember = (i: number) => `m${String(i).padStart(9, '0')}`;
 
-/** A command that takes single members from the copy. */
+/** Returns a case of n / 100 commands that each remove single members from key `t`, a copy of key `a`. */
 function manyOnCopy(command: string, run: (i: number) => (string | number)[]): LargeCase {
   return { ...onCopy(command, () => []), run: (n) => each(n / 100, run) };
 }
@@ -106,7 +106,7 @@ const deliver = (n: number) => [
   ['XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', quarter(n), 'STREAMS', 't', '>'],
 ];
 
-/** The same for all entries; every other one is acknowledged. */
+/** Like `deliver`, but delivers all entries and then acknowledges every second entry. */
 const acknowledgeHalf = (n: number) => [
   ['COPY', 'a', 't', 'REPLACE'],
   ['XGROUP', 'CREATE', 't', 'g', 0],

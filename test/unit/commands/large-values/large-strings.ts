@@ -1,4 +1,6 @@
-/** Large strings, bitmaps and HyperLogLogs, and commands that name many keys. The strings have 100 n bytes. */
+/**
+ * Cases for large strings, bitmaps and HyperLogLogs, and for commands with many keys. A string is 100 × n bytes long.
+ */
 import { each, inBatches, type LargeGroup, one, onNew, words } from './large-case.ts';
 
 const BYTES = 100;

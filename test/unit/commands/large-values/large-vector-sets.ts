@@ -1,4 +1,7 @@
-/** Large vector sets. An element costs as much as several of other types, so they have fewer. */
+/**
+ * Cases for large vector sets. An element costs several times as much as in other types, so these sets contain only n /
+ * 8 elements.
+ */
 import { type Command, each, type LargeCase, type LargeGroup, many, onCopy, one, onNew } from './large-case.ts';
 
 const sizeFor = (n: number): number => Math.ceil(n / 8);

@@ -66,7 +66,7 @@ test.each([
   client.destroy();
 });
 
-// On Windows it is a named pipe, which has no directory and no mode.
+// On Windows the socket is a named pipe, which has no directory and no file mode.
 test.skipIf(process.platform === 'win32')(
   'the socket for node-redis is private, and goes with its server',
   async () => {
@@ -78,7 +78,7 @@ test.skipIf(process.platform === 'win32')(
   },
 );
 
-// The second way also fires the timer by which a worker gives up its blocking command, and connects again.
+// `advanceTimersByTime` also fires the timer that makes a BullMQ worker abandon its blocking command and reconnect.
 test.each<[string, (ms: number) => unknown]>([
   ['setSystemTime', (ms) => vi.setSystemTime(Date.now() + ms)],
   ['advanceTimersByTime', (ms) => vi.advanceTimersByTime(ms)],

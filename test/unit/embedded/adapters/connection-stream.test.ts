@@ -10,7 +10,7 @@ function frame(...words: string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }
 
-/** Sends a command whose reply is short. */
+/** Sends a command and returns the first chunk received, so the reply must be short. */
 async function ask(stream: Duplex, ...words: string[]): Promise<string> {
   const reply = once(stream, 'data');
   stream.write(frame(...words));
@@ -126,7 +126,8 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     expect(replies).toEqual(['$1\r\na\r\n', '$1\r\nb\r\n']);
   });
 
-  // In the thread of the program, nobody could send it.
+  // If the server runs on the application's thread, an endless script blocks that thread, so no client could send
+  // SCRIPT KILL.
   if (options.ownThread)
     test('brings SCRIPT KILL to a script that does not end', async () => {
       await ask(admin, 'CONFIG', 'SET', 'busy-reply-threshold', '10');

@@ -1,6 +1,6 @@
 /**
- * The same scenarios against the drop-in and against ioredis-mock. The second list is the table of differences in the
- * guide.
+ * Runs the same scenarios against Skein's drop-in replacement and against ioredis-mock. The second list of scenarios
+ * corresponds to the table of differences in the guide.
  */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
@@ -30,12 +30,12 @@ async function outcomeOf(Redis: Mock, scenario: Scenario): Promise<unknown> {
 
 afterEach(() => void vi.useRealTimers());
 
-/** Returns the outcome of `work` if one iteration of the event loop is enough for it. */
+/** Returns the outcome of `work` if it settles within one event loop iteration, and 'too late' otherwise. */
 function afterOneIteration(work: Promise<unknown>): Promise<unknown> {
   return Promise.race([work, oneIteration('too late')]);
 }
 
-/** Tests replace the date in all these ways. */
+/** The ways in which applications' tests mock `Date`. */
 const DATE_MOCKS: Record<string, () => unknown> = {
   'Date without now': () => Object.assign(vi.spyOn(globalThis, 'Date'), { now: undefined }),
   'Date.now that throws': () =>

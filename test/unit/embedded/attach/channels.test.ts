@@ -12,7 +12,7 @@ interface Echoed {
   received: Buffer[];
 }
 
-/** Returns two ends over small rings. The second one sends back what it gets. */
+/** Returns two endpoints connected by small rings. The second endpoint echoes what it receives. */
 function echoingPair() {
   const [there, back] = [createRingMemory(1024), createRingMemory(1024)];
   const served = new Set<Channel>();

@@ -1,6 +1,7 @@
 /**
- * Every command that an attached thread runs itself leaves the server's memory as it was, and replies what the server
- * replies. The reader is in the server's thread here, so nothing else runs between two looks at the memory.
+ * Checks that every command that an attached thread executes locally leaves the server's memory unchanged and returns
+ * the same reply as the server. Here the reader runs on the server's thread, so nothing else runs between two checksums
+ * of the memory.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -56,7 +57,7 @@ async function start(options: ServerOptions = {}) {
   const reads = new LocalReads(admission, new ReadReporter(admission.slot, bell), () => server.clock.now());
   const buffers = buffersIn([admission.shared, admission.journal, admission.settings, admission.time]);
   const { shards } = admission.shared;
-  // The segments of the pool are gigabytes of address space, so there the live blocks stand for the whole.
+  // The pool segments span gigabytes of address space, so only their live blocks are checksummed.
   const views = buffers
     .filter((one) => !shards[0].arena.pool.segments.includes(one))
     .map((one) => new Uint8Array(one, 0, one.byteLength));
@@ -85,7 +86,7 @@ test('no local read changes a byte of the server, and each gives the reply of th
       for (const key of PREFIXES.flatMap((prefix) => TAGS.map((tag) => prefix + type + tag)))
         for (const words of choice.one(samplesOf(type, key))) db.call(words);
     db.set('plain:string{a}', 'long'.repeat(round % 2 === 0 ? 1 : 20_000));
-    // The tables are left in the middle of their growth.
+    // Add enough keys to leave the hash tables partway through a resize.
     for (let i = 0; i < 150; i++) db.set(`filler ${round} ${i}`, i);
     if (round % 2 === 1) db.pfcount('plain:hyperloglog{a}');
     const lines = commands.flatMap((command) =>
@@ -134,7 +135,7 @@ test('what has expired is never read, and never removed', async () => {
   expect([read('GET', 'key'), read('HGETALL', 'hash')]).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER]);
   expect(checksums()).toEqual(before);
   expect(db.hgetall('hash')).toEqual({ kept: '2' });
-  // That command has brought the shard to the new time.
+  // The server's HGETALL has advanced the shard's time, so the read now succeeds locally.
   expect(read('GET', 'key')).toBe(null);
   expect(db.dbsize()).toBe(2);
 });
@@ -143,12 +144,12 @@ test('a change that is not durable yet is left to the server, and other keys are
   const dir = mkdtempSync(join(tmpdir(), 'skein-local-reads-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
-  // One of two other keys may share its place in the change table with the key.
+  // Write two other keys, because one of them may collide with `key` in the change table.
   await db.async.mset({ other: 'kept', another: 'kept' });
   const worker = server['running'];
   const [journal] = worker.durability.journals;
   let value = 0;
-  // The journal's thread may sync at any moment, so this is repeated until it has been too late.
+  // The journal thread may sync at any time, so retry until the reads happen before the sync.
   await waitUntil('the reads come between the write to the file and the sync', async () => {
     const written = runDirectly(() => worker, [{ db: 0, args: Args.of('SET', 'key', `${++value}`) }]);
     journal.drain();
@@ -207,7 +208,7 @@ test('keys that only an attached thread reads survive eviction, also by a loop t
 test('a renamed command is left to the server', async () => {
   const { read } = await start({ 'rename-command': ['KEYS ""'] });
   expect([read('KEYS', '*'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, 0]);
-  // Another server of the process has its own names.
+  // Command renames do not affect another server in the same process.
   expect((await start()).read('KEYS', '*')).toEqual([]);
 });
 
@@ -215,6 +216,6 @@ test('a local read obeys a cached setting after CONFIG SET', async () => {
   const { db, read } = await start();
   expect(read('GETBIT', 'key', String(2 ** 24))).toBe(0);
   await db.async.call('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
-  // The larger offset now fails, and the server repeats a failed read.
+  // The larger offset now exceeds the limit, and a local read that fails is left to the server.
   expect([1, 2 ** 24].map((offset) => read('GETBIT', 'key', String(offset)))).toEqual([0, LEFT_TO_SERVER]);
 });

@@ -1,5 +1,6 @@
 /**
- * Synchronous calls of `server.db` reach all observers, and GET takes its fast path only when there is none.
+ * Checks that synchronous calls of `server.db` notify all observers, and that GET takes its fast path only when there
+ * is no observer.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,11 +14,13 @@ import { Args } from '../../../../src/resp/args.ts';
 import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
-/** Some calls are timed, and a timed GET runs its handler. Most of this many are not. */
+/**
+ * A sample of the calls is timed, and a timed GET runs the regular handler. With this many calls, most are not timed.
+ */
 const CALLS = 100;
 const KEYS = Array.from({ length: CALLS }, (_, i) => `key${i}`);
 
-/** Starts a server whose RPUSH is past its first calls, which are all timed. */
+/** Starts a server and warms up RPUSH, because the first calls of a command are always timed. */
 async function start(options: ServerOptions = {}) {
   const server = await startInThisThread(options);
   onTestFinished(() => server.close());
@@ -48,7 +51,7 @@ test('its calls and errors are counted', async () => {
   expect(info).toMatch(/total_commands_processed:10[12]\r/);
 });
 
-/** Calls GET until it is answered without its handler, and then gives the results of `CALLS` calls. */
+/** Calls GET until it takes the fast path, and then returns the results of `CALLS` further calls. */
 async function getOften(db: Db, key: string): Promise<unknown[]> {
   const quiet = vi.spyOn(GetFastPath.prototype, 'get');
   await waitUntil('GET goes the short way', () => {
@@ -168,7 +171,7 @@ test('a pause and maxmemory refuse each call', async () => {
 
 test('a changed setting holds for the very next call', async () => {
   const { server, db } = await start();
-  // Calls otherwise look for new settings when the time has moved.
+  // Freeze the clock, because calls also check for changed settings whenever the time has advanced.
   await server.clock.freeze();
   for (let round = 0; round < 20; round++) {
     db.set('long', 'x'.repeat(3_000_000));
@@ -194,7 +197,7 @@ test('a journal that is switched on later has each call when it returns', async 
   await db.async.call('CONFIG', 'SET', 'appendonly', 'yes');
   const isReady = /aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/;
   await waitUntil('the journal is on', () => isReady.test(String(db.call('INFO', 'persistence'))));
-  // The lock files beside it cannot be read on Windows.
+  // Read only the files in the AOF directory: the lock files next to it cannot be read on Windows.
   const entries = readdirSync(join(dir, 'appendonlydir'), { recursive: true, withFileTypes: true });
   const files = entries.filter((file) => file.isFile());
   for (const key of KEYS.slice(0, 20)) {
@@ -212,7 +215,7 @@ test('beside a journal, GET goes the short way only when all that it could show 
     const [journal] = server['worker']!.durability.journals;
     await getOften(db, 'none');
     for (const key of KEYS.slice(0, 20)) {
-      // The write runs at once, but is stored only at the end of the event loop's turn.
+      // The write executes immediately, but reaches the AOF only at the end of the event loop turn.
       const set = db.async.set(key, appendfsync);
       const stored = () => (appendfsync === 'always' ? journal.durable() : journal.written()) === journal.head();
       expect([stored(), db.get(key), stored()]).toEqual([false, appendfsync, true]);

@@ -14,7 +14,7 @@ beforeAll(async () => {
   db = server.db;
   const look = ['look', 'VECTOR', 'FLAT', 6, 'TYPE', 'FLOAT32', 'DIM', 2, 'DISTANCE_METRIC', 'L2'];
   const fields = [['name', 'TEXT'], ['city', 'TAG'], ['price', 'AS', 'cost', 'NUMERIC', 'SORTABLE'], look];
-  // Only in the package does a synchronous call load the code of search.
+  // Use the async API first: a synchronous call can load the search module only in the built package.
   await db.async.ftCreate('shoes', fields, { prefix: ['shoe:', 'boot:'] });
   db.hset('shoe:1', { name: 'Grüne shoes', city: 'Oslo', price: 20, look: blobOf([1, 0]) });
   db.hset('boot:2', { name: 'Red boots', city: 'Rome', price: 15, look: blobOf([0, 1]) });

@@ -1,6 +1,6 @@
 /**
- * `server.db` beside the rest of the server. test/e2e/differential/library-calls.test.ts compares the results of all
- * methods.
+ * Tests how `server.db` interacts with the rest of the server. test/e2e/differential/library-calls.test.ts compares the
+ * results of all methods.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -342,7 +342,7 @@ describe('without a turn of the event loop', () => {
   test('a call waits for a latch that another thread holds', async () => {
     const server = await start({ port: false });
     const { words, index } = workerOf(server).access.latches[0] as unknown as { words: Int32Array; index: number };
-    // The other thread lets go once this one has registered as a waiter, which changes the word.
+    // The other thread releases the latch once this thread has registered as a waiter, which changes the latch word.
     const code = `const { words, index } = require('node:worker_threads').workerData;
       while (Atomics.load(words, index) === 30) Atomics.wait(words, index, 30, 1);
       Atomics.store(words, index, 0);`;
@@ -368,7 +368,8 @@ describe('without a turn of the event loop', () => {
     const server = await start({ port: false });
     const { db } = server;
     for (let i = 0; i < 1000; i++) db.hset(`item:${i}`, 'n', i);
-    // Only in the package does a synchronous call load the code of search. The example of the guide shows that.
+    // Use the async API first: a synchronous call can load the search module only in the built package. The guide's
+    // example covers that case.
     await db.async.ftCreate('items', [['n', 'NUMERIC']], { prefix: 'item:' });
     const time = workerOf(server).host.clock as SharedClock;
     let nowMs = server.clock.now();
@@ -380,7 +381,7 @@ describe('without a turn of the event loop', () => {
 
 describe('what has to wait', () => {
   test('appendfsync always: a synchronous write returns when it is durable, and a read shows only what is', async () => {
-    // With a journal, createServer would hide the worker behind a handle.
+    // With a journal, createServer would return a handle that gives no access to the worker.
     const server = await startInThisThread({ port: false, dir: directory(), appendonly: true, appendfsync: 'always' });
     servers.push(server);
     const { db } = server;
@@ -410,7 +411,8 @@ describe('what has to wait', () => {
     const [journal] = workerOf(server).durability.journals;
     server.db.set('order:1', 1);
     expect(journal.durable()).toBe(journal.head());
-    // A rule makes the journal thread sync once a second, so one of these writes finds no sync in between.
+    // With a rule, the journal thread syncs once a second. Retry until no such sync falls between the write and the
+    // check.
     const isUnsynced = (): boolean => server.db.incr('cache:1') > 0 && journal.durable() < journal.head();
     await waitUntil('a write that has not waited for a sync', isUnsynced);
   });

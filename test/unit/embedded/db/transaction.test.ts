@@ -1,7 +1,6 @@
 /**
- * `db.transaction()` on the server's thread. test/e2e/directory/library-contract.test.ts has its contract in every
- * role.
- * TRANSACTION_SEED replays a run, and TRANSACTION_ROUNDS makes it longer.
+ * Tests `db.transaction()` on the server's thread. test/e2e/directory/library-contract.test.ts tests its contract in
+ * every role. Set TRANSACTION_SEED to reproduce a run, and TRANSACTION_ROUNDS to lengthen it.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -20,7 +19,7 @@ import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
 const ROUNDS = Number(process.env['TRANSACTION_ROUNDS'] ?? 150);
-/** No transaction of these tests may be aborted for its duration. */
+/** Disables the transaction timeout, which must not abort any transaction in these tests. */
 const PATIENT = { timeout: Number.MAX_SAFE_INTEGER };
 const ROLLBACK = new Error('rollback');
 const withCode = (code: string) => expect.objectContaining({ code });
@@ -78,7 +77,7 @@ test('random commands leave no trace after a rollback, and reach replica and jou
   expect(await digestOf(replica.db)).toBe(digest);
   for (const { arena } of master['worker']!.start.shared.shards) checkMemory(arena);
   await master.close();
-  // A replay lets no key expire, and the frozen clock keeps all keys afterwards.
+  // Keys do not expire during replay, and the frozen clock prevents them from expiring afterwards.
   const clock = new SharedClock();
   clock.write(nowMs, true, false);
   await using restarted = await startInThisThread({ ...options, dir, port: false }, { clock });

@@ -1,4 +1,7 @@
-/** Calls in the conventions of ioredis and node-redis, from JavaScript: each throws an error with the right call. */
+/**
+ * Tests calls from plain JavaScript that use the argument conventions of ioredis or node-redis. Each must throw an
+ * error that shows the correct call.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { allSignatures } from '../../../../src/embedded/db/typed-methods.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
@@ -10,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 
-/** Runs a call without the checks of the compiler. */
+/** Evaluates a call from source text, which bypasses type checking. */
 const run = async (call: string): Promise<unknown> => new Function('db', 'fn', `return ${call}`)(server.db, () => {});
 
 test.each([

@@ -1,4 +1,7 @@
-/** The values that the methods of `server.db` take and return. The compiler checks each call here, too. */
+/**
+ * Tests the values that the methods of `server.db` accept and return. Compiling this file also checks the types of each
+ * call.
+ */
 
 import { inspect } from 'node:util';
 import { createClient } from 'redis';
@@ -22,7 +25,7 @@ afterAll(() => server.close());
 const withCode = (code: string) => expect.objectContaining({ code });
 const INVALID = withCode('SKEIN_INVALID_ARGUMENT');
 const OUT_OF_RANGE = withCode('SKEIN_OUT_OF_RANGE');
-/** An object would put these in another order, and they could be taken for scores. */
+/** Integer-like names: a JavaScript object would reorder them as keys, and they could be mistaken for scores. */
 const NAMES = ['30', '10', '20'];
 const BYTES = [Buffer.from([255]), Buffer.from([254, 0])];
 
@@ -88,7 +91,7 @@ describe('the matching write accepts what a read returns', () => {
     HyperLogLog: [(names) => db.pfadd('a', names), () => db.set('b', db.buffers.get('a')!)],
   };
 
-  /** Returns a key's contents by the replies of the server, in an order that does not depend on that of the writes. */
+  /** Reads a key's contents from the server, in an order that is independent of the insertion order. */
   function contents(key: string): unknown {
     const { buffers } = db;
     if (db.type(key) === 'hash') return Array.from(buffers.hscanIterator(key), (pair) => inspect(pair)).sort();

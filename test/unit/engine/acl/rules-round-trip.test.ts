@@ -1,4 +1,6 @@
-/** Users are stored as text. Whatever rules are accepted, every reader of that text must get the same user. */
+/**
+ * ACL users are stored as rule text. For any accepted rules, every reader of that text must reconstruct the same user.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { userLines } from '../../../../src/config/settings-codec-security.ts';

@@ -1,4 +1,6 @@
-/** The budget of a command: its work, its heap, its reply, and values that can never fit. */
+/**
+ * Tests a command's budget: the limits on work, heap usage and reply size, and values that are too large ever to fit.
+ */
 import { describe, expect, test } from 'vitest';
 import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';
 import {

@@ -1,4 +1,7 @@
-/** Checks that exceptions that changed no data become error replies, and that long arguments produce clear errors. */
+/**
+ * Checks that an exception in a command that has changed no data becomes an error reply, and that overlong arguments
+ * produce clear errors.
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { withHandlers } from '../../../../src/engine/api/command.ts';
 import type { SessionHandler } from '../../../../src/engine/api/command-spec.ts';

@@ -166,7 +166,7 @@ describe('memory', () => {
     for (const command of [['MULTI'], ['SET', rig.keyOf(1), 'v'], ['COPY', rig.keyOf(0), rig.keyOf(1, 1)], ['EXEC']]) {
       worker.send(client, ...command);
     }
-    // SET; then COPY, and the value that it copies into this shard
+    // The reservations are for SET, for the COPY command, and for the value that COPY writes into this shard.
     expect(asked.map((bytes) => bytes > 5_000_000)).toEqual([false, true, true]);
   });
 

@@ -11,8 +11,8 @@ import { InProcess } from '../../commands/in-process.ts';
 const MEMBERS = 24_000;
 const ARGUMENTS = 2000;
 /**
- * The max blocks that a command or a step with a budget of 32 may free. A member has its own block or shares one with
- * hundreds.
+ * The maximum number of blocks that a command, or a step with a budget of 32, may free. A member either has its own
+ * block or shares a block with hundreds of other members.
  */
 const MAX_BLOCKS = 200;
 const STEP_BUDGET = 32;
@@ -101,7 +101,7 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
   const server = new InProcess();
   const { spaces } = server.access;
   server.run('SET', 'other', 'x');
-  // The first expiry in a database allocates its heap, which is never freed.
+  // The first expiry time in a database allocates the database's expiry heap, which is never freed.
   server.run('SET', 'huge', 'x', 'PX', 1_000_000);
   server.run('DEL', 'huge');
   const empty = arenaOf(server).liveBlocks();
@@ -153,7 +153,7 @@ test('a full shard frees a huge value in small steps, too', () => {
   for (let i = 0; server.run('SADD', 'huge', `member ${i}`) === ':1\r\n'; ) i++;
   const blocks = arenaOf(server).liveBlocks();
   while (arenaOf(server).reserve(4096)) arenaOf(server).allocate(4096);
-  // A page must be freed first.
+  // The arena is full, so UNLINK must first free a page, and may exceed MAX_BLOCKS.
   expect(given(server, () => server.run('UNLINK', 'huge'))).toBeLessThan(blocks / 10);
   expect(freeInSteps(server)).toBeLessThan(MAX_BLOCKS);
 });

@@ -236,7 +236,7 @@ describe('a long value that is stored', () => {
   });
 });
 
-/** A command for the property test: its words, and its effect on the value of the single key. */
+/** A command for the property test: its arguments, and a model of its effect on the value of the single key. */
 interface Act {
   words: string[];
   apply(value: string | null): { value: string | null; reply: string };
@@ -281,8 +281,8 @@ test('commands that run during the copies of other commands are linearizable', (
         expect(two.send(b, ...act.words)).toBe(effect.reply);
       };
       for (const { outer, atIn, atOut } of rounds) {
-        // The outer command takes effect under the latch: after what runs during its copy in, and before what runs
-        // during its copy out.
+        // The outer command takes effect under the latch: after the commands that run while it copies into the arena,
+        // and before the commands that run while it copies out.
         let expected: string | null = null;
         const happen = (): void => {
           const effect = outer.apply(value);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { COUNTER } from '../../../../src/engine/stats/server-counters.ts';
 import { WorkerRig } from './worker-rig.ts';
 
-/** Worker 0 owns shard 0, and worker 1 shard 1. The client is at worker 0. */
+/** Creates two workers: worker 0 owns shard 0, and worker 1 owns shard 1. The client is connected to worker 0. */
 function twoWorkers() {
   const rig = new WorkerRig({ workers: 2, shards: 2 });
   const [worker] = rig.workers;

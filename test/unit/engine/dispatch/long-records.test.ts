@@ -1,4 +1,7 @@
-/** A command whose record is much longer than its arguments asks the journal for it before the first change. */
+/**
+ * Checks that a command whose journal record is much longer than its arguments reserves journal space before it changes
+ * any data.
+ */
 import { beforeAll, expect, test } from 'vitest';
 import { ERR } from '../../../../src/engine/api/errors.ts';
 import { WorkerRig } from './worker-rig.ts';
@@ -15,7 +18,7 @@ const near = `{${rig.keyOf(0)}}near`;
 const far = rig.keyOf(1);
 const long = (n: number): string => String(n).padEnd(2 * MIB, 'x');
 
-/** Lets the journals take records of up to `maxBytes`. Returns what they are asked for. */
+/** Makes journal reservations above `maxBytes` fail. Returns an array that collects the requested sizes. */
 function limitJournals(maxBytes: number): number[] {
   const asked: number[] = [];
   for (const journal of rig.journals) journal.reserve = (bytes) => asked.push(bytes) > 0 && bytes <= maxBytes;

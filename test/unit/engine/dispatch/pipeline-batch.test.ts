@@ -16,7 +16,7 @@ import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-
 
 type Command = readonly string[];
 const WIDE = Number.POSITIVE_INFINITY;
-/** The acceptor's number: a thread that may hold latches and is not the worker. */
+/** The acceptor's thread number, used here for a thread other than the worker that may hold latches. */
 const OTHER_THREAD = 1;
 
 class Pipelines {
@@ -83,12 +83,12 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 const read = fc.tuple(fc.constantFrom('GET', 'STRLEN', 'PTTL', 'LLEN', 'HLEN'), key);
 const commandRun = fc.oneof(fc.array(command, { maxLength: 40 }), fc.array(read, { maxLength: 40, size: 'max' }));
 
-/** These keys are in shards 0 and 1 of two. */
+/** With two shards, LEFT is in shard 0 and RIGHT is in shard 1. */
 const [LEFT, RIGHT] = ['b', 'a'];
 const zigzag = (name: string, count: number): Command[] =>
   Array.from({ length: count }, (_, i) => [name, i % 2 === 0 ? LEFT : RIGHT]);
 
-/** Sends a pipeline, and returns how its latches were acquired: 's' for each shared one, 'x' for the others. */
+/** Sends a pipeline, and returns one letter per latch acquisition: 's' for shared, 'x' for exclusive. */
 function acquisitions(pipelines: Pipelines, commands: readonly Command[]): string {
   let seen = '';
   const { latching } = pipelines.server.parts().executor;

@@ -179,7 +179,7 @@ test('prefetching is safe even if other threads have overwritten the memory', ()
       fc.array(fc.integer(), { minLength: 1, maxLength: 20 }),
       fc.array(fc.integer(), { minLength: 64 }),
       (hashes, noise) => {
-        // The pool cuts pages from the end of a segment.
+        // The pool allocates pages from the end of a segment.
         const words = arena.i32[ks.root(0) >>> SEGMENT_SHIFT].subarray(-(1 << 17));
         const kept = words.slice();
         const roots = ks.roots.slice();

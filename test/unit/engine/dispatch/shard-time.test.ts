@@ -1,4 +1,4 @@
-/** The time of shards when the system clock is set back (rule "time per shard"). */
+/** Tests each shard's time when the system clock is set back (rule "time per shard"). */
 import { describe, expect, test } from 'vitest';
 import { setHistoryRules } from '../../../../src/engine/api/rules/history-rules.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
@@ -142,7 +142,7 @@ describe('a master', () => {
 });
 
 describe('a follower whose clock has expired a key, and then goes back', () => {
-  /** All keys are in one shard. */
+  /** Creates a Raft leader and a follower. The tests that use them keep all keys in one shard. */
   function pair() {
     const [leader, follower] = [new DataRig(MODE.leading), new DataRig(MODE.following)];
     const time = { uptimeMs: 0 };

@@ -1,11 +1,14 @@
-/** Reads beside a thread that shares all latches: which commands run, and which wait until it has left. */
+/**
+ * Tests which commands run while another thread holds all latches in shared mode, and which wait until it releases
+ * them.
+ */
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-/** The acceptor's number: a thread that may use latches and is not the worker. */
+/** The acceptor's thread number, used here for a thread other than the worker that may hold latches. */
 const OTHER_THREAD = 1;
 
 function withData(): InProcess {

@@ -1,7 +1,7 @@
 /**
- * Runs several workers in one thread, without sockets. Each has its own executor and dispatcher on the same shared
- * memory, and rings to the others. Nothing runs by itself: `poll` replaces wake-ups. Tests can hold latches as an
- * outside thread.
+ * Runs several workers in one thread, without sockets. Each worker has its own executor and dispatcher on the same
+ * shared memory, and rings to the other workers. Nothing runs in the background: tests call `poll` in place of
+ * wake-ups. Through `outside`, tests can hold latches as if they were another thread.
  */
 
 import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
@@ -78,7 +78,7 @@ const HASH_KEY: [number, number] = [1, 2];
 /** A stub of a shard's journal that supports the gate checks and counts records. */
 export class StubJournal {
   readonly shard: number;
-  /** The words in which publishTransaction counts transactions. */
+  /** The Int32 counters in which publishTransaction counts transactions. */
   readonly i32 = new Int32Array(GLOBAL.flush);
   enabled = true;
   full = false;
@@ -144,7 +144,7 @@ export class RigClient {
   readonly pushes: string[] = [];
   /** The shards whose journal positions the last reply depends on. */
   positions: number[] = [];
-  /** This array has the journal position that the last reply depends on in each shard, or 0 for none. */
+  /** For each shard, the journal position that the last reply depends on, or 0 for none. */
   shown: number[] = [];
   /** Counts how often a parked command went on to block. */
   waits = 0;
@@ -214,8 +214,8 @@ export class RigWorker {
       byId: () => null,
       markAllChanges() {},
     });
-    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends
-    // a slice, because the system may suspend this thread at any time.
+    // The test must resume any cleanup that takes more than one event loop iteration. A time slice expires only if the
+    // test has installed its own clock, because the OS may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
       () => (rig.uptimeMs === systemClock.uptimeMs ? 0 : rig.uptimeMs()),
       () => {},
@@ -254,7 +254,8 @@ export class RigWorker {
         aclLog: new AclLog(rig.aclLog),
         ownCounters: counters.own(0),
         slowLog,
-        // Only a connection fills these logs, and there is none here.
+        // Only connections write to the size logs, and the rig has no connections, so the slow log serves as a
+        // placeholder.
         sizeLogs: new SizeLogs(slowLog, slowLog, rig.settings, () => rig.nowMs),
         hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs),
         settings: rig.settings,
@@ -335,7 +336,7 @@ export class RigWorker {
     this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
     this.dispatcher.publish();
-    // A connection reuses its read buffer for the next batch.
+    // Overwrite the request, as a connection does when it reuses its read buffer for the next batch.
     frame.fill(0);
     if (outcome !== ANSWERED) {
       this.executor.batch.clear();
@@ -397,7 +398,7 @@ export class WorkerRig {
       workers,
       databases: DATABASES,
       arenaBytes: full.arenaBytes,
-      // A test that sets the capacity fills one shard at a time.
+      // With an explicit capacity, each shard gets its own page pool, so that a test can fill one shard at a time.
       pools: options.arenaBytes === undefined ? 1 : shards,
       hasSlotIndex: full.isCluster,
       hashKey: HASH_KEY,

@@ -1,6 +1,6 @@
 /**
- * Checks that scripts cannot reach JavaScript or leave state for the next script. CVEs of single libraries are tested
- * with those.
+ * Checks that scripts cannot access JavaScript or leave state for the next script. CVEs that concern a single Lua
+ * library are covered by that library's tests.
  */
 import { expect, test } from 'vitest';
 import { InProcess } from '../../commands/in-process.ts';

@@ -15,7 +15,7 @@ test('every thread reads the right source or none while scripts are added, remov
       const added: { source: Buffer; handle: typeof NOT_STORED; mustStay: boolean }[] = [];
       for (const { script, isLoaded, flushes, thread } of steps) {
         const source = Buffer.alloc(script * 23, `${script} `);
-        // The hashes use few buckets, so that chains form.
+        // The SHAs start with only three different prefixes, so that they collide in the hash buckets and form chains.
         const sha = `0000000${script % 3}${scriptSha(source).slice(8)}`;
         const { handle } = threads[thread].add(sha, source, isLoaded === 0, NO_LIMIT);
         if (handle !== NOT_STORED) {

@@ -17,7 +17,7 @@ const word = fc.constantFrom('x', 'y', 'zz', '17', '-3', LONG);
 const number = fc.integer({ min: -5, max: 300 }).map(String);
 const many = fc.array(word, { minLength: 1, maxLength: 40 });
 
-/** Commands of every type; many of them fail with WRONGTYPE, as they may. */
+/** Commands for every data type. Many of them fail with WRONGTYPE, which is acceptable. */
 const command: fc.Arbitrary<string[]> = fc.oneof(
   fc.tuple(fc.constantFrom('SET', 'APPEND', 'SADD', 'SREM', 'LPUSH', 'RPUSH', 'GETSET', 'PFADD'), key, word),
   fc.tuple(fc.constantFrom('DEL', 'LPOP', 'SPOP', 'PERSIST', 'INCR', 'GETDEL', 'ZPOPMIN'), key),
@@ -71,7 +71,7 @@ const command: fc.Arbitrary<string[]> = fc.oneof(
 const id = fc.integer({ min: 1, max: 9 }).map((ms) => `${ms}-0`);
 const consumer = fc.constantFrom('c1', 'c2');
 const references = fc.constantFrom('KEEPREF', 'DELREF', 'ACKED');
-/** Commands that leave streams with pending and nacked entries, holes and ids of producers. */
+/** Commands that create streams with pending and nacked entries, deleted entries, and idempotent producer ids. */
 const streamCommand: fc.Arbitrary<string[]> = fc.oneof(
   ...Array.from({ length: 4 }, () => fc.tuple(key, id).map(([k, at]) => ['XADD', k, at, 'f', 'v'])),
   fc.tuple(key).map(([k]) => ['XGROUP', 'CREATE', k, 'g', '0', 'MKSTREAM']),
@@ -100,7 +100,7 @@ const moduleCommand: fc.Arbitrary<string[]> = fc.oneof(
   }),
 );
 
-/** A script that runs commands, and then one of another shard. */
+/** A script that runs the commands given in ARGV, and then a command on a key in another shard. */
 const SCRIPT = `
 local n, at = tonumber(ARGV[1]), 2
 for i = 1, n do

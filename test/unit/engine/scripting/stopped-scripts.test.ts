@@ -15,7 +15,7 @@ test('a stopped script reports the stop, at whichever instruction it happens', (
   });
   const outcomes = new Map<number, number>();
   for (let n = 0; n < PLACES; n++) {
-    // Each script shifts the moment of the stop by a few instructions.
+    // Each script has a longer prefix, so the stop hits the loop a few instructions away from the previous script's.
     const loop = 'while true do coroutine.resume(coroutine.create(function() while true do end end)) end';
     engine.define(`s${n}`, Buffer.from(`local n = 0 ${'n = n + 1 '.repeat(n)}${loop}`));
     const outcome = engine.run(`s${n}`, new Args(), 0, 0, new ReplyWriter());

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createHotKeyTable, HOT_KEY_ENTRIES, HotKeyTable, METRIC } from '../../../../src/engine/stats/hot-key-table.ts';
 
-/** Half of the hashes collide. */
+/** Adds a sample for `key`. All keys of even length get the same hash, to force collisions. */
 function add(table: HotKeyTable, key: string, micros: number, bytes = 1): void {
   const name = Buffer.from(`..${key}.`, 'latin1');
   const hash = key.length % 2 === 0 ? 7 : name.reduce((sum, byte) => (Math.imul(sum, 31) + byte) | 0, 0);

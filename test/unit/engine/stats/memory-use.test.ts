@@ -5,7 +5,7 @@ import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { put } from '../../commands/seed-keys.ts';
 
-/** With this many keys, the table and the heap have a directory and several pages. */
+/** With this many keys, the hash table and the expiry heap each consist of a directory and several pages. */
 const MANY_KEYS = 12_000;
 
 function filled(keys: number, afterEach = (_ks: Keyspace): void => {}): Keyspace {

@@ -46,7 +46,8 @@ describe('the slow log', () => {
         const words = Array.from({ length: Math.min(count, Math.ceil(20_000 / (length + 1))) }, () =>
           'x'.repeat(length),
         );
-        // The second entry takes the next slot, and would overwrite what the first has written there.
+        // The second entry uses the next slot. If the first entry had overflowed into that slot, the second would
+        // corrupt it.
         const pair = new SlowLog(createSlowLog());
         for (const _ of [0, 1]) pair.add(Args.of(...words), none, 1, 1, CLIENT, limits(2, 2 ** 31, 2 ** 53));
         const [second, first] = pair.newest(2);

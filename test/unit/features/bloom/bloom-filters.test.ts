@@ -1,4 +1,4 @@
-/** The BF commands, the error rates of filters, their memory, and their payloads. */
+/** Tests the BF commands, and the false positive rate, memory usage and DUMP payloads of Bloom filters. */
 import { describe, expect, test } from 'vitest';
 import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
 import { filtersOf } from '../../../../src/features/bloom/filters.ts';
@@ -161,7 +161,8 @@ describe('the error rate', () => {
     sendAll(server, 'BF.MADD f', items(count));
     expect(sendAll(server, 'BF.MEXISTS f', items(count))).toBe(count);
     const wrong = sendAll(server, 'BF.MEXISTS f', items(PROBES, 'other'));
-    // A count of random hits scatters by its square root.
+    // Allow three standard deviations. The standard deviation of the false positive count is about the square root of
+    // its mean.
     expect(wrong).toBeLessThanOrEqual(rate * PROBES + 3 * Math.sqrt(rate * PROBES));
     expect(wrong).toBeGreaterThanOrEqual(Math.floor((rate * PROBES) / 4));
   });

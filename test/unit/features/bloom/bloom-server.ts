@@ -9,7 +9,10 @@ export class BloomServer extends InProcess {
     super({ shards: 1, ...options, settings: { ...WITH_DEBUG, ...options.settings } });
   }
 
-  /** Runs the words of `line` and further arguments. An error becomes a text that begins with `-`. */
+  /**
+   * Runs the command in `line` (split at spaces) followed by the arguments `more`. An error reply is returned as a
+   * string that begins with `-`.
+   */
   call(line: string, ...more: (string | Buffer)[]): unknown {
     const shown = (reply: unknown): unknown =>
       reply instanceof ReplyError ? `-${reply.message}` : Array.isArray(reply) ? reply.map(shown) : reply;
@@ -20,7 +23,7 @@ export class BloomServer extends InProcess {
     return Buffer.from(this.call(`DUMP ${key}`) as string, 'latin1');
   }
 
-  /** Frees what waits to be freed in steps, and returns the bytes that are still allocated. */
+  /** Completes all deferred freeing, and returns the bytes that are still allocated. */
   liveBytes(): number {
     const [ks] = this.access.spaces;
     while (ks.freeDropped(3));
@@ -32,7 +35,10 @@ export const items = (count: number, prefix = 'item'): string[] =>
   Array.from({ length: count }, (_, i) => `${prefix}:${i}`);
 export const ones = (replies: unknown): number => (replies as number[]).filter((reply) => reply === 1).length;
 
-/** Expects that each damaged byte is refused, or gives a filter that works, and that no memory is lost. */
+/**
+ * Restores corrupted variants of `body`. Asserts that each is either rejected or yields a working filter, and that no
+ * memory leaks.
+ */
 export function restoreDamaged(server: BloomServer, body: Buffer): void {
   const before = server.liveBytes();
   const outcomes = new Set<unknown>();

@@ -1,4 +1,6 @@
-/** The BF commands against the recorded answers and files of RedisBloom, and BF.SCANDUMP with BF.LOADCHUNK. */
+/**
+ * Compares the BF commands with replies and files recorded from RedisBloom, and tests BF.SCANDUMP with BF.LOADCHUNK.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';

@@ -1,4 +1,7 @@
-/** The filters that Redis saves: bits that real servers have set, and larger filters from a plain model. */
+/**
+ * Tests loading Bloom filters in Redis's format, using bit arrays captured from real servers, and larger filters built
+ * by a reference model.
+ */
 import { expect, test } from 'vitest';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
 import { moduleId } from '../../../../src/storage/keyspace/rdb/rdb-unknown.ts';
@@ -6,11 +9,14 @@ import { joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-
 import { expectPayloadThroughSmallBuffers } from '../../storage/files/rdb/small-buffers.ts';
 import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
 
-/** The type of a module's value, and the id of MBbloom-- in version 4. */
+/** The RDB type byte of a module value, and the module type id of MBbloom-- with encoding version 4. */
 const HEAD = '07 813016e5a289bef804';
 /** Redis's documentation of BF.SCANDUMP shows these bits after BF.RESERVE bf 0.1 10 and BF.ADD bf item1. */
 const DOCUMENTED_BITS = '0108008000042000';
-/** What follows the id in a payload from a public bug report. The filter has the default sizes and one item. */
+/**
+ * The bytes after the module type id in a payload from a public bug report. The filter has the default sizes and
+ * contains one item.
+ */
 const REPORTED = joined(
   '0201 0201 0205 0202 024064 047b14ae47e17a743f 0208 04e9862fb2350e2640 024480 0200',
   '05c3334090 010000e024000001e0002d0002e00009e007000004e000100008e000090010e000090020e000090040e000090080c009010000',
@@ -63,7 +69,7 @@ function bodyOf(layers: readonly Layer[], options = 5): Buffer {
 }
 
 const DOCUMENTED: Layer = { capacity: 10, hashes: 5, bytes: 8, added: ['item1'] };
-/** The second layer begins within a page, and goes on in the next ones. */
+/** A filter with two layers. The second layer begins in the middle of a page and spans the following pages. */
 const GROWN: Layer[] = [
   { capacity: 1000, hashes: 8, bytes: 1384, added: items(1000, 'a rather long first item') },
   { capacity: 2000, hashes: 9, bytes: 40_008, added: items(1500, 'second') },
@@ -78,7 +84,7 @@ test('an item sets the bits that it sets in Redis', () => {
 });
 
 test('two layers have the bits that Redis 8.10 shows for them', () => {
-  // BF.RESERVE f 0.1 5 EXPANSION 2, and then the letters from a to l.
+  // The filter was created with BF.RESERVE f 0.1 5 EXPANSION 2, and then the letters a to l were added.
   const first = { capacity: 5, hashes: 5, bytes: 8, added: [...'abcde'] };
   const second = { capacity: 10, hashes: 6, bytes: 16, added: [...'fghijkl'] };
   const bits = ['30c5a08c509a2928', '85090043064d083070984250c211a5a4'];
@@ -133,12 +139,13 @@ test('a filter that does not scale is full at its capacity, and unknown options 
   server.call('RESTORE f 0', sealed(bodyOf([small], 13)));
   const replies = server.call('BF.MADD f a', ...items(30)) as unknown[];
   expect([replies[0], ones(replies), replies.at(-1)]).toEqual([0, 9, '-ERR non scaling filter is full']);
-  // Without this option, the hash has 32 bits.
+  // Options value 1 lacks the flag for 64-bit hashes, and filters with 32-bit hashes are rejected.
   expect(server.call('RESTORE g 0', sealed(bodyOf([small], 1)))).toMatch(/^-ERR Bad data/);
 });
 
 test('a filter cannot have more items than it can count', () => {
-  // It would be saved with too few items for its pages, and then the file could not be loaded.
+  // If the item count overflowed, the filter would be saved with too few items for its pages, and the file could not be
+  // loaded.
   const payloadWith = (count: number) => {
     const sizes = [2_500_000_000, 1, 1, count, 1, 2 ** 31, 1, 1];
     const id = moduleId('SkeinBlom', 2).toString(16).padStart(16, '0');

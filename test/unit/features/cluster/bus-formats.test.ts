@@ -1,4 +1,7 @@
-/** bus-samples has the MEET and the nodes.conf of a lone master of each version, as the original servers wrote them. */
+/**
+ * bus-samples contains the MEET packet and the nodes.conf of a single master for each Redis and Valkey version, as
+ * written by those servers.
+ */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { formatNodesConf, parseNodesConf } from '../../../../src/features/cluster/bus/nodes-conf.ts';

@@ -1,4 +1,7 @@
-/** Clients that have not logged in cannot use up the memory for the waiting requests of the others. */
+/**
+ * Checks that unauthenticated clients cannot exhaust the memory budget for the queued requests of authenticated
+ * clients.
+ */
 import { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { HeapBudget } from '../../../../native-free-shm/heap-budget.ts';

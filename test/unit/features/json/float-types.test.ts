@@ -1,4 +1,4 @@
-/** The rounding of FPHA, and the texts of numbers of 16 and 32 bits. */
+/** Tests the rounding done by the FPHA option of JSON.SET, and the formatting of 16-bit and 32-bit floats. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {

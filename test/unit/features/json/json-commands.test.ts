@@ -1,5 +1,6 @@
 /**
- * The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them.
+ * Tests the replies and journal records of the JSON commands. The expected replies come from RedisJSON's documentation
+ * and from the tests of its client libraries.
  */
 import { expect, test, vi } from 'vitest';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
@@ -181,7 +182,8 @@ test('the commands for all keys know the type', () => {
   expect(server.call('MODULE', 'LIST')).toContainEqual(['name', 'ReJSON', 'ver', 20800, 'path', '', 'args', []]);
   expect(server.call('ACL', 'CAT', 'json')).toContain('json.set');
   expect(server.call('COMMAND', 'LIST', 'FILTERBY', 'MODULE', 'ReJSON')).toContain('json.debug|memory');
-  // These are the type, the id of ReJSON-RL in version 3, a string part, and the end mark.
+  // The bytes are the RDB type, the module type id of ReJSON-RL with encoding version 3, a string field, and the EOF
+  // opcode.
   const value = Buffer.from('078145e25238df912c0305035b315d00', 'hex').toString('latin1');
   expect(server.run('DUMP', 'k')).toContain(`\r\n${value}`);
 });

@@ -1,6 +1,6 @@
 /**
- * Random changes agree with a plain model of JavaScript values, whatever the size of the pieces, and all memory comes
- * back.
+ * Checks that random modifications match a reference model of plain JavaScript values for any chunk size
+ * (`pieceBytes`), and that all memory is freed afterwards.
  */
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -37,7 +37,7 @@ const step = fc.record({
 });
 type Step = typeof step extends fc.Arbitrary<infer Fields> ? Fields : never;
 
-/** A value of the model, and where it is. */
+/** The location of a value in the model: its parent container, its key in that container, and its JSONPath. */
 interface Slot {
   readonly holder: Members;
   readonly key: string;
@@ -78,7 +78,7 @@ function merged(target: Json, patch: Json): Json {
 
 const ofArrays = (change: (array: Json[]) => Json[]) => (old: Json) => (Array.isArray(old) ? change(old) : old);
 
-/** Returns a command's name, its arguments behind the path, and what it makes of one value. */
+/** Returns a command's name, its arguments after the path, and a function that models its effect on one value. */
 function changeOf({ command, value, text, from, to, reach }: Step): [string, Word[], (old: Json) => Json] {
   const json = JSON.stringify(value, null, command % 3);
   const copy = (): Json => structuredClone(value);
@@ -144,7 +144,7 @@ test.each([8, 24, 100, undefined])('random changes, with pieces of %s bytes', (p
   const server = new JsonServer(pieceBytes);
   const replay = new JsonServer(40, { replays: true });
   const [ks] = server.access.spaces;
-  // Defragmentation then moves every block.
+  // Report every small block as being in a sparse slab, so that defragmentation moves all of them.
   ks.arena.isInSparseSlab = (block) => ks.arena.blockBytes(block) <= 16384;
   const property = fc.property(value, fc.array(step, { minLength: 5, maxLength: 25 }), (first, steps) => {
     const model = { root: structuredClone(first) };

@@ -1,6 +1,6 @@
 /**
- * Documents in DUMP payloads: the forms of Redis Stack and Redis 8.8, hostile payloads, and the steps in which a long
- * one is read.
+ * Tests JSON documents in DUMP payloads: the formats of Redis Stack and Redis 8.8, malicious payloads, and the
+ * incremental reading of a long payload.
  */
 import { encode } from 'cborg';
 import fc from 'fast-check';
@@ -10,13 +10,16 @@ import { damagedPayloads, joined, longLength, sealed, TAIL_BYTES } from '../../.
 import { expectPayloadThroughSmallBuffers } from '../../storage/files/rdb/small-buffers.ts';
 import { JsonServer } from './json-server.ts';
 
-/** The type of a module's value, the id of ReJSON-RL in version 3, and the mark of a string part. */
+/**
+ * The RDB type byte of a module value, the module type id of ReJSON-RL with encoding version 3, and the opcode of a
+ * string field.
+ */
 const HEAD = '078145e25238df912c0305';
 const END = '00';
 
 const hex = (text: string): string => Buffer.from(text).toString('hex');
 
-/** Returns a string in LZF: a quote, 1 + 264 × `runs` letters, and a quote. */
+/** Returns an LZF-compressed string that consists of a quote, 1 + 264 × `runs` letters, and a quote. */
 function packedLetters(runs: number): (string | Buffer)[] {
   const packed = Buffer.concat([Buffer.from('\x01"a'), Buffer.alloc(3 * runs, 'e0ff00', 'hex'), Buffer.from('\x00"')]);
   return ['c3', longLength(packed.length), longLength(3 + 264 * runs), packed];
@@ -100,7 +103,7 @@ describe('the CBOR of Redis 8.8', () => {
     return reply === 'OK' ? server.call('JSON.GET', 'k') : reply;
   }
 
-  /** Returns a payload in LZF with an array of 1 + 132 × `runs` times the same number of 16 bits. */
+  /** Returns an LZF-compressed payload with an array of 1 + 132 × `runs` copies of the same 16-bit float. */
   function packedHalves(runs: number): Buffer {
     const first = joined('d854 5a', (2 + 264 * runs).toString(16).padStart(8, '0'), '662e');
     const packed = joined('08', first, Buffer.alloc(3 * runs, 'e0ff01', 'hex'));

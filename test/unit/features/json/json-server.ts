@@ -5,8 +5,8 @@ import { InProcess, type InProcessOptions } from '../../commands/in-process.ts';
 export type Word = string | number | Buffer;
 
 /**
- * A server in this process whose words and replies are UTF-8. With a small `pieceBytes`, short documents have nodes and
- * pieces, too.
+ * An in-process server whose arguments and replies are UTF-8. With a small `pieceBytes`, even short documents are split
+ * into nodes and chunks.
  */
 export class JsonServer extends InProcess {
   constructor(pieceBytes?: number, options: InProcessOptions = {}) {
@@ -14,7 +14,7 @@ export class JsonServer extends InProcess {
     for (const ks of this.access.spaces) documentsOf(ks).pieceBytes = pieceBytes ?? documentsOf(ks).pieceBytes;
   }
 
-  /** Returns the reply. An error becomes a text that begins with `-`. */
+  /** Runs a command and returns the decoded reply. An error reply is returned as a string that begins with `-`. */
   call(...words: Word[]): Reply {
     const bytes = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
     const reply = decodeReply(Buffer.from(this.run(...bytes), 'latin1'));
@@ -22,7 +22,7 @@ export class JsonServer extends InProcess {
     return typeof reply === 'string' ? Buffer.from(reply, 'latin1').toString() : reply;
   }
 
-  /** Frees what waits to be freed in steps, and returns the bytes that are still allocated. */
+  /** Completes all deferred freeing, and returns the bytes that are still allocated. */
   liveBytes(): number {
     for (const ks of this.access.spaces) while (ks.freeDropped(3));
     return this.access.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), 0);

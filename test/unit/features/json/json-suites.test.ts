@@ -32,7 +32,8 @@ interface PathCase {
 }
 
 /**
- * Returns `agrees`, or the kind of difference that docs/guide/json.md lists. Any other outcome is the name of the case.
+ * Runs a case. Returns `agrees`, or the kind of difference if docs/guide/json.md lists it, or otherwise the name of the
+ * case.
  */
 function outcomeOf(
   server: JsonServer,

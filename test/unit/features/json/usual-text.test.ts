@@ -1,4 +1,7 @@
-/** The shortcut for usual text against the full check. `npm run test:long json` runs many more random texts. */
+/**
+ * Compares the fast path for typical JSON text with the full validator. `npm run test:long json` runs many more random
+ * inputs.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -15,8 +18,8 @@ const SAMPLES = [
 ];
 
 /**
- * Returns true if the shortcut takes the text, and throws if the full check then differs. What follows the text in its
- * buffer must not matter.
+ * Returns true if the fast path accepts `text`, and throws if the full validator then disagrees. `behind` is placed
+ * after the text in the buffer, and must not affect the result.
  */
 function isTaken(text: Buffer | string, behind = ''): boolean {
   const buf = Buffer.concat([Buffer.from('['), Buffer.from(text), Buffer.from(behind)]);

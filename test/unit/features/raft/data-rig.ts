@@ -1,4 +1,7 @@
-/** The data of a Raft node in one thread: real commands, journals, cuts and applied log entries. */
+/**
+ * Runs the data side of a Raft node in one thread, with real commands and journals, the cutting of journal records into
+ * log entries, and the application of log entries.
+ */
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';

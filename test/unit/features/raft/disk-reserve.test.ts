@@ -1,4 +1,4 @@
-/** The reserve on a real file, with a disk whose size and clock the test sets. */
+/** Tests DiskReserve on a real file, with a simulated disk size and clock. */
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ const MB = 2 ** 20;
 
 let directory: string;
 let nowMs: number;
-/** What the system reports as free, together with the reserve. */
+/** The free disk space that the OS reports, plus the size of the reserve file. */
 let roomBytes: number;
 let reserve: DiskReserve;
 

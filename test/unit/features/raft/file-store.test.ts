@@ -131,7 +131,7 @@ describe('damage', () => {
     store.saveVote({ term: 4, votedFor: 9 });
     flip(files, `${REGION}/vote`, at + 5);
     expect(openStore(files).vote).toEqual({ term: 4, votedFor: 9 });
-    // That start has repaired the slot.
+    // Opening the store has repaired the first slot, so the other slot can now be corrupted.
     flip(files, `${REGION}/vote`, 4096 - at);
     expect(openStore(files).vote).toEqual({ term: 4, votedFor: 9 });
     for (const slot of [0, 4096]) flip(files, `${REGION}/vote`, slot);

@@ -1,4 +1,4 @@
-/** What a node without a group does with the answers of its peers, and which member it replaces. */
+/** Tests how a node that belongs to no Raft group acts on the replies of its peers, and which member it replaces. */
 import { describe, expect, test } from 'vitest';
 import type { Member } from '../../../../src/features/raft/core/raft-types.ts';
 import { Founding, type MemberPeer, type PeerAnswer } from '../../../../src/features/raft/founding.ts';

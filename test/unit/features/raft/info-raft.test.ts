@@ -22,7 +22,10 @@ const SOUND = {
   failedIndex: 0,
 };
 
-/** Returns INFO raft of node 1, whose region 0 is sound, and whose region 1 has these changes. */
+/**
+ * Returns the INFO raft fields of node 1, whose region 0 is healthy and whose region 1 differs from a healthy region by
+ * `changes`.
+ */
 function infoWith(changes: Partial<typeof SOUND>): Record<string, string> {
   const raft = new RaftWords(createRaftMemory(2));
   raft.assign(1, { first: 1, end: 2 });

@@ -23,7 +23,7 @@ const listOf = (revision: number, rules: Rules) => ({ revision, lines: linesOf(u
 const after = (users: GroupUsers, ...lists: Rules[]): GroupUsers =>
   lists.reduce((last, rules) => nextRevision(last, listOf(0, rules).lines), users);
 
-/** A member's directory. Each `start` is a new process with that configuration. */
+/** Simulates a member's data directory. Each `start` simulates a new process with the given configuration. */
 class Directory {
   file: StoredUsers | null = null;
   readonly warnings: string[] = [];
@@ -39,12 +39,12 @@ class Directory {
       users,
       names: () => users.all().map(({ name }) => name),
       accepts: (password: string) => users.default.acceptsPassword(Buffer.from(password)),
-      /** Commits what the member wants, as its group would. */
+      /** Commits the user changes that the member proposes, as its Raft group would. */
       commit() {
         member.adopt(nextRevision(member.committed!, [...member.wanted()]));
         member.settle(member.committed!.revision);
       },
-      /** Lets the group go through these lists. The member hears only of the last one. */
+      /** Advances the group through these user lists. The member receives only the last list. */
       skipTo: (...lists: Rules[]) => member.adopt(after(member.committed!, ...lists)),
     };
   }

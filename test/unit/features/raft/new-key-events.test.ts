@@ -1,4 +1,7 @@
-/** Only the leader emits `new`. Events travel to all members, so a follower's own event would be a duplicate. */
+/**
+ * Only the leader emits the `new` keyspace event. Events are forwarded to all members, so a follower's own event would
+ * be a duplicate.
+ */
 import { expect, test } from 'vitest';
 import { MODE } from '../../../../src/features/raft/raft-memory.ts';
 import { DataRig } from './data-rig.ts';

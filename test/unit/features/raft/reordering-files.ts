@@ -8,7 +8,7 @@ import { type Files, OPEN } from '../../../../src/env/files.ts';
 /** Sectors are small so that even short log entries can be torn. */
 const SECTOR_BYTES = 24;
 
-/** A value, and the changes to it since its last sync. Changes make new values. */
+/** A value, and the changes to it since its last sync. Each change is a function that returns a new value. */
 class Unsynced<T> {
   value: T;
   private synced: T;
@@ -29,7 +29,7 @@ class Unsynced<T> {
     this.changes = [];
   }
 
-  /** The changes stay visible, but no later sync stores them. */
+  /** Drops the pending changes: they stay visible to reads, but no later sync makes them durable. */
   forgetChanges(): void {
     this.changes = [];
     this.hasForgotten = true;

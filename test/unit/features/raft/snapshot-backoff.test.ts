@@ -1,6 +1,6 @@
 /**
- * A transfer costs the leader the whole snapshot, so one that fails again and again must not be repeated at a fixed
- * rate.
+ * Each snapshot transfer makes the leader send the whole snapshot, so a transfer that keeps failing must be retried
+ * with exponential backoff.
  */
 import { expect, test } from 'vitest';
 import { Leadership } from '../../../../src/features/raft/core/leadership.ts';

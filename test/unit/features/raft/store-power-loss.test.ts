@@ -1,6 +1,7 @@
 /**
- * Kills a store, or cuts its power, at a random system call. It must reopen with the state before the interrupted step,
- * after it, or a log between the two. `npm run test:long -- raft-store` runs it for longer.
+ * Simulates a process crash or a power loss at a random system call of a store. The store must reopen with the state
+ * from before the interrupted step, the state after it, or a log between the two. `npm run test:long -- raft-store`
+ * runs the test for longer.
  */
 import assert from 'node:assert';
 import fc from 'fast-check';
@@ -21,7 +22,7 @@ interface State {
   readonly entries: readonly LogEntry[];
 }
 
-/** The state that a step leads to, and the step. */
+/** The expected state after a step, and the function that performs the step. */
 type Step = [State, () => void];
 
 class Run {
@@ -122,7 +123,8 @@ class Run {
     const { files, state } = this;
     files.callsLeft = Number.POSITIVE_INFINITY;
     const odds = this.below(6);
-    // Otherwise only the process has died, and the power may fail later.
+    // With odds of 5, only the process crashes. Its unsynced changes remain, and a later power loss may still drop
+    // them.
     if (odds < 5) files.losePower(() => this.below(5) < odds);
     this.store = openStore(files);
     const found = this.stateOf(this.store);

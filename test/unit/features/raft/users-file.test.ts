@@ -29,7 +29,7 @@ test('the newest users are stored, for their owner only', async () => {
   for (const number of [1, 2, 3]) store(number);
   await file.flush();
   expect(revision()).toBe(3);
-  // Windows has no modes.
+  // Windows has no POSIX file modes.
   if (process.platform !== 'win32') expect(statSync(`${directory}/users`).mode & 0o777).toBe(0o600);
 });
 

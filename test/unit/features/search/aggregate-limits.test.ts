@@ -1,4 +1,4 @@
-/** What one aggregation may take of the heap, of the time, and of maxmemory. */
+/** Tests the limits on one aggregation: heap usage, run time and maxmemory. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';

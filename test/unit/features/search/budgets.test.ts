@@ -1,4 +1,4 @@
-/** What indexes and queries may take of a shard's time and memory. */
+/** Tests the limits on the time and memory that indexes and queries may use in a shard. */
 import { expect, test } from 'vitest';
 import { FREE_WORK, TOO_MUCH_WORK, WORK_PER_STEP } from '../../../../src/engine/api/budget.ts';
 import { inOnePiece } from '../../../../src/engine/api/command-steps.ts';
@@ -33,7 +33,7 @@ function setUp(shards = 1) {
   const server = new SearchServer({ shards, journalled: false });
   const { ctx, memory } = server.parts().executor;
   const indexes = indexesOf(ctx, 0);
-  /** Does one step with a clock that stands still, so only the budget ends it. */
+  /** Runs one index maintenance step with a frozen clock, so that only the work budget can end the step. */
   const step = (thread = indexes): boolean => {
     ctx.beginBackgroundStep();
     return thread.maintain(server.nowMs, () => 1);
@@ -161,11 +161,11 @@ test('with an eviction policy a build waits for the evictions', () => {
   server.line('FT.CREATE i SCHEMA t TEXT');
   server.indexBytes();
   expect(memory.usedBytes()).toBeLessThan(4.5 * MIB);
-  // A transaction cannot wait for them.
+  // A query inside a transaction cannot wait for evictions, so it fails.
   for (const line of ['MULTI', 'FT.SEARCH i * NOCONTENT']) server.line(line);
   expect(JSON.stringify(server.line('EXEC'))).toMatch('incomplete');
   expect(memory.usedBytes()).toBeLessThan(8.5 * MIB);
-  // A query waits for evictions only for a second, which this many can take on a crowded machine.
+  // Finish the evictions first: a query waits for them for at most a second, which may not suffice on a busy machine.
   while (memory.usedBytes() > 4 * MIB) server.line('SET other x');
   server.keys('*');
   expect(memory.usedBytes()).toBeLessThan(4.5 * MIB);
@@ -173,8 +173,8 @@ test('with an eviction policy a build waits for the evictions', () => {
 });
 
 /**
- * Lets writes help the indexes, as the upkeep of a worker does. Each step seems to take 50 ms. Returns the count of
- * steps.
+ * Makes writes run index maintenance steps, as a worker's maintenance does. Each step advances the simulated clock by
+ * 50 ms. Returns a live count of the steps.
  */
 function helpSlowly({ server, indexes }: ReturnType<typeof setUp>): { steps: number } {
   const { ctx } = server.parts().executor;
@@ -235,7 +235,7 @@ test('an index counts for the memory rules of its keys, until they or it are gon
   for (const i of numbers(3000)) server.call('HSET', `a:${i}`, 't', wordsFrom(i * 5, 20), 'n', i, 'v', vector);
   const bytes = server.indexBytes();
   expect(Math.abs(charged()[0] / bytes - 1)).toBeLessThan(0.2);
-  // These keys keep words that the others have added.
+  // These keys reuse terms that the earlier keys added to the index, so the terms outlive those keys.
   for (const i of numbers(100)) server.call('HSET', `b:${i}`, 't', wordsFrom(i * 5, 2000));
   for (const [rule, prefix] of ['a', 'b'].entries()) {
     server.indexBytes();

@@ -1,4 +1,4 @@
-/** Long documents are indexed in steps, between which anything can happen. */
+/** Tests the incremental indexing of long documents, with arbitrary commands running between the steps. */
 import { expect, test, vi } from 'vitest';
 import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
 import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
@@ -16,7 +16,7 @@ const SEED = seedOf('SEARCH_SEED');
 const ROUNDS = Number(process.env['SEARCH_ROUNDS'] ?? 150) / 5;
 const SCHEMA = 'SCHEMA t TEXT NOSTEM g TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2';
 
-/** Returns a server with one shard and the index `i`, and the means to work on that shard step by step. */
+/** Returns a server with one shard and the index `i`, and helpers that run the shard's indexing one step at a time. */
 function setUp() {
   const server = new SearchServer({ shards: 1, journalled: false });
   server.line(`FT.CREATE i ${SCHEMA}`);
@@ -25,7 +25,7 @@ function setUp() {
   const { ctx } = server.parts().executor;
   const own = indexesOf(ctx, 0);
   let clock = 0;
-  // Each reading of this clock ends a step.
+  // This clock advances by 1 ms on every read, so each step exhausts its time slice at the first check.
   const uptimeMs = () => ++clock;
   const entry = () => catalogOf(store).entries.get('i')!;
   const step = (thread = own) => {
@@ -144,7 +144,7 @@ test('with two threads, changes in between and too little memory, queries equal 
     const counts = [model.size, new Set(terms).size, terms.length, Number(server.call('DBSIZE')) - model.size];
     expect([countsOf(server, 'i'), countsOf(server, 'second')], where).toEqual([counts, counts]);
   }
-  // An index that is dropped in the middle of a draft gives that back, too.
+  // Dropping an index while a document is partly indexed must also free the draft of that document.
   server.indexBytes();
   server.call('HSET', 'last', 't', wordsFrom(0, 2000).join(' '));
   for (let i = 0; i < 5; i++) step();

@@ -28,7 +28,7 @@ test.each([
   ['@u:x=>[KNN 1 @v $B AS d]', `VECTOR {;  @u:x;} => {K=1 nearest vectors to ${IN_FIELD}, yields distance as \`d\`}`],
   ['@v:[VECTOR_RANGE 0.1 $B]', `VECTOR {Vectors that are within 0.1 distance radius from ${IN_FIELD}}`],
 ])('explains %j', (query, expected) => {
-  // A semicolon stands for a line end, except behind a weight.
+  // In the expected strings a semicolon stands for a line break, except after a weight.
   const lines = [...expected.split(/(?<!weight: \d);/), ''];
   expect(server.call('FT.EXPLAIN', 'i', query, ...OPTIONS)).toBe(lines.join('\n'));
   expect(server.call('FT.EXPLAINCLI', 'i', query, ...OPTIONS)).toEqual(lines);

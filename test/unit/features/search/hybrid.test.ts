@@ -1,4 +1,4 @@
-/** The forms of FT.HYBRID. search-model.ts compares its hits with a plain scan. */
+/** Tests the syntax variants of FT.HYBRID. search-model.ts compares its hits with a brute-force scan. */
 import { expect, test } from 'vitest';
 import { linkAll, randomNumbers, recallOf } from '../vectors/graph-checks.ts';
 import { blobOf, SearchServer } from './search-server.ts';
@@ -47,7 +47,7 @@ test('the reply counts all merged hits, and has ten of them', () => {
   many.line(`FT.CREATE i SCHEMA t TEXT ${vector('v', 'L2')}`);
   for (let i = 10; i < 60; i++) many.call('HSET', i, 't', 'red', 'v', blobOf([100 - i, 0]));
   const rows = expect.objectContaining({ length: 10 });
-  // The vector begins with a dollar.
+  // The vector blob begins with `$`, and must not be mistaken for a parameter reference.
   expect(many.line('FT.HYBRID i SEARCH red VSIM @v', Buffer.from('$\0\0\0\0\0\0\0'))).toEqual([
     ...['total_results', 30, 'results', rows, 'warnings', [], 'execution_time', expect.any(String)],
   ]);

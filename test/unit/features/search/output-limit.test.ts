@@ -1,4 +1,7 @@
-/** Queries hold little more than the output limit, and still send every reply that fits. */
+/**
+ * Checks that a query's memory usage stays close to the output buffer limit, and that every reply within the limit is
+ * still sent.
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { Budget } from '../../../../src/engine/api/budget.ts';
 import { SearchServer } from './search-server.ts';
@@ -29,7 +32,7 @@ server.call('JSON.SET', 'json', '$', JSON.stringify({ n: 1, long: ['x'.repeat(5 
 server.indexBytes();
 afterEach(() => vi.restoreAllMocks());
 
-/** Gives the next commands the output limit, and records their peak of heap. */
+/** Applies the output limit LIMIT to the following commands, and records their peak heap usage. */
 function limitOutput(): { peakBytes: number } {
   const seen = { peakBytes: 0 };
   class WatchedBudget extends Budget {
@@ -73,7 +76,8 @@ test.each([
   expect(JSON.stringify(expected).length).toBeGreaterThan(1000);
   const seen = limitOutput();
   expect(answer()).toEqual(expected);
-  // A row counts as a hit, as a waiting row and in its encoded form. All candidates would take twelve times the limit.
+  // Each row is counted three times: as a hit, as a pending row, and in encoded form. Keeping all candidates would take
+  // twelve times the limit.
   expect(seen.peakBytes).toBeLessThan(6 * LIMIT);
 });
 

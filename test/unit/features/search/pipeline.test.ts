@@ -1,4 +1,4 @@
-/** Expressions and stages, without a server. */
+/** Tests the expressions and stages of the aggregation pipeline, without a server. */
 import { describe, expect, test } from 'vitest';
 import type { Budget } from '../../../../src/engine/api/budget.ts';
 import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
@@ -107,7 +107,7 @@ describe('an expression', () => {
 describe('stages', () => {
   const ROWS = 20_000;
 
-  /** Returns the rows that come out, and the number of pauses while rows went in and after that. */
+  /** Runs one stage. Returns its output rows, and how often it yielded during and after its input. */
   function run(budget: Budget, stage: Stage, valueAt: (i: number) => Value = (i) => (i * 7919) % ROWS) {
     const out: Row[] = [];
     const pipeline = new Pipeline([stage], budget, function* (row) {

@@ -22,7 +22,7 @@ test.each([
     expect([postings.count(set), found.join()]).toEqual([model.size, wanted.sort().join()]);
   };
   while (model.size < size) {
-    // The first numbers fit 16 bits, so that a list is widened later.
+    // The first 100 numbers fit in 16 bits, so that the postings list must be widened later.
     const number = random.between(0, Math.min(end, model.size < 100 ? 2 ** 16 : end) - 1);
     const maxBytes = arena.liveBytes() + postings.growthBytes(set, end);
     if (model.has(number)) continue;

@@ -1,6 +1,6 @@
 /**
- * Commands that no test has spelled out: the index follows each write of the command table, and no query or schema
- * throws.
+ * Tests with randomly generated commands that the index reflects every write command in the command table, and that no
+ * query or schema causes an exception.
  */
 import { expect, test } from 'vitest';
 import { SCORERS } from '../../../../src/features/search/search-settings.ts';
@@ -43,7 +43,7 @@ test.each([
     const words = generator.line(commands[i % commands.length]);
     run(words);
     server.nowMs += random.one([0, 0, 2, 25, 2000, 100_000]);
-    // A flush has removed the index.
+    // If the creation succeeds, a flush had dropped the old index, so there is nothing to compare.
     if (server.line(`FT.CREATE old ON ${definition}`) === 'OK') continue;
     expect(server.line(`FT.CREATE new ON ${definition}`)).toBe('OK');
     expect(contentsOf('old'), words.join(' ').slice(0, 300)).toEqual(contentsOf('new'));

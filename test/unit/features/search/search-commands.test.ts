@@ -322,7 +322,8 @@ test('an index counts for maxmemory, and eviction sees what it frees', () => {
   expect(indexBytes).toBeGreaterThan(2 * before);
   const maxBytes = Math.round(used() * 0.7);
   server.line(`CONFIG SET maxmemory-policy allkeys-random maxmemory ${maxBytes}`);
-  // Each write evicts for a limited time, and the query would evict what is left.
+  // Each write evicts only for a limited time. Finish evicting now, or the query would evict further keys after they
+  // were listed.
   while (used() > maxBytes) server.line('SET other x');
   const keys = server.line('KEYS k*') as string[];
   expect(keys.length).toBeGreaterThan(500);

@@ -1,4 +1,4 @@
-/** After random changes, each query equals a plain scan of the data. */
+/** Checks that after random changes each query returns the same result as a brute-force scan of the data. */
 import { expect, test } from 'vitest';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
@@ -8,7 +8,10 @@ import { SearchServer } from './search-server.ts';
 const SEED = seedOf('SEARCH_SEED');
 const ROUNDS = Number(process.env['SEARCH_ROUNDS'] ?? 150);
 
-/** Does what a script does that must start again. Half of the time the index has seen the changes. */
+/**
+ * Makes random changes and rolls them back, as happens when a script must restart. In half of the cases the index
+ * processes the changes before the rollback.
+ */
 function changeAndUndo(server: SearchServer, random: SeededChoice, isJson: boolean): void {
   const undo = server.beginUndoable();
   for (let i = random.between(0, 5); i >= 0; i--) {
@@ -47,7 +50,7 @@ test.each([
     server.nowMs += random.between(0, 39);
     if (random.chance(1 / 4)) server.indexBytes();
     const queries = Array.from({ length: 6 }, () => anyQuery(random));
-    // The scan comes last, because it removes what has expired.
+    // Run the scan after the queries, because the scan deletes expired data.
     const replies = queries.map(({ words }) => server.call(...words));
     const documents = await readDocuments(call, isJson);
     for (const [i, query] of queries.entries()) {

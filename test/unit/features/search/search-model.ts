@@ -1,6 +1,6 @@
 /**
- * Random changes and queries for an index named `i`, and their answers by a plain scan. It shares no code with the
- * index.
+ * Generates random changes and queries for an index named `i`, and computes the expected results by a brute-force scan.
+ * This model shares no code with the index.
  */
 import { expect } from 'vitest';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
@@ -48,7 +48,8 @@ export function createIndex(isJson: boolean): string[] {
 function randomFields(random: SeededChoice, isJson: boolean): [string, unknown][] {
   const tags = some(random, TAGS, 3);
   const vector = randomVector(random).slice(random.chance(1 / 30) ? 1 : 0);
-  // A long text is not split again when only other fields change.
+  // Sometimes pad the text, to cover the optimization that does not tokenize a long text again when only other fields
+  // change.
   const padding = ' '.repeat(random.one([0, 0, 3000]));
   const fields = {
     title: some(random, WORDS, 2).join(' '),
@@ -62,7 +63,9 @@ function randomFields(random: SeededChoice, isJson: boolean): [string, unknown][
   return Object.entries(fields).filter(([name]) => name === 'other' || random.between(0, 4) !== 0);
 }
 
-/** Returns a command that changes a key in one of the ways that a key can change. Some fail, for a wrong type. */
+/**
+ * Returns a random command that changes a key, covering every kind of change. Some of the commands fail with WRONGTYPE.
+ */
 export function randomChange(random: SeededChoice, isJson: boolean): Word[] {
   const randomKey = (): string => `${random.chance(1 / 8) ? 'e' : 'd'}:${random.between(1, KEYS)}`;
   const key = randomKey();
@@ -106,7 +109,10 @@ export function randomChange(random: SeededChoice, isJson: boolean): Word[] {
   ]);
 }
 
-/** Returns the documents that the index must have, by plain commands. Replies are RESP2, as texts. */
+/**
+ * Reads the documents that the index must contain, without using search commands. `call` must return RESP2 replies
+ * decoded as strings.
+ */
 export async function readDocuments(call: Call, isJson: boolean): Promise<Document[]> {
   const documents: Document[] = [];
   for (const key of ((await call('KEYS', 'd:*')) as string[]).sort()) {
@@ -181,7 +187,7 @@ function randomFilter(random: SeededChoice, vector: number[], depth: number): Fi
   ]);
 }
 
-/** Returns an FT.SEARCH, and what computes its reply from documents that are sorted by key. */
+/** Returns a random FT.SEARCH command, and a function that computes its expected reply from documents sorted by key. */
 export function randomQuery(random: SeededChoice): { words: Word[]; answer(documents: Document[]): unknown[] } {
   const vector = randomVector(random);
   const [text, matches]: Filter = random.chance(1 / 8) ? ['*', () => true] : randomFilter(random, vector, 2);
@@ -221,7 +227,10 @@ export function randomQuery(random: SeededChoice): { words: Word[]; answer(docum
   };
 }
 
-/** Works like `randomQuery` for FT.HYBRID. With DOCSCORE all hits of the words are equal, so their keys order them. */
+/**
+ * Like `randomQuery`, but for FT.HYBRID. With the DOCSCORE scorer all text hits have the same score, so they are
+ * ordered by key.
+ */
 export function randomHybridQuery(random: SeededChoice): ReturnType<typeof randomQuery> {
   const vector = randomVector(random);
   const [[text, hasWords], [filter, passes]] = [0, 1].map(() => randomFilter(random, vector, 1));

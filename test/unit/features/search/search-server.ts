@@ -16,7 +16,7 @@ export class SearchServer extends JsonServer {
     super(undefined, options);
   }
 
-  /** Runs a command whose words are separated by spaces, and then has the further ones. */
+  /** Runs the command in `line` (split at spaces) followed by the arguments `more`. */
   line(line: string, ...more: Word[]): Reply {
     return this.call(...line.split(' '), ...more);
   }
@@ -28,8 +28,8 @@ export class SearchServer extends JsonServer {
   }
 
   /**
-   * Runs a line of another client, and calls `between` after each of its steps but the last. Returns 'closed' for a
-   * reply beyond the output limit.
+   * Runs the command in `line` as another client, and calls `between` after each step except the last. Returns the
+   * reply, or 'closed' if the reply exceeded the output limit.
    */
   inSteps(line: string, between: (step: number) => void, session = this.connect()): Reply {
     let reply: Reply | undefined;
@@ -40,7 +40,7 @@ export class SearchServer extends JsonServer {
       reply = 'closed';
     };
     session.peer = { complete, closeOverOutput, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
-    // Each reading of this clock ends a slice, so that a poll runs one step.
+    // This clock advances by 1 ms on every read, which exhausts the time slice, so each poll runs exactly one step.
     let ms = 0;
     this.uptimeMs = () => ++ms;
     const { dispatcher } = this.parts();
@@ -52,7 +52,9 @@ export class SearchServer extends JsonServer {
     }
   }
 
-  /** Returns a function that takes back all changes from now on, as it happens to a script. */
+  /**
+   * Starts recording changes, and returns a function that rolls them back, in the same way as a script is rolled back.
+   */
   beginUndoable(): () => void {
     const { executor, dispatcher } = this.parts();
     const latched = this.access.spaces.map(({ shard }) => shard);
@@ -63,7 +65,8 @@ export class SearchServer extends JsonServer {
   }
 
   /**
-   * Does what the workers do between commands, and returns the bytes of all indexes. `onStep` runs after each step.
+   * Runs the index maintenance that workers do between commands, and returns the total bytes of all indexes. `onStep`
+   * runs after each step.
    */
   indexBytes(onStep: () => void = () => {}): number {
     const { ctx } = this.parts().executor;

@@ -108,7 +108,7 @@ describe('in a large dictionary', () => {
 
   test.each([
     ['PING', ['a10001', 'a20001', 'a30001', 'a10000']],
-    // The ranks of all that come later shift.
+    // The deletion shifts the ranks of all later suggestions.
     ['FT.SUGDEL a a10005 ; FT.SUGADD a a39999 9', ['a39999', 'a10001', 'a20001', 'a30001']],
     ['FT.SUGADD a a10001 1.5', ['a20001', 'a30001', 'a10001', 'a10000']],
     ['FT.SUGADD a a10001 0', ['a20001', 'a30001', 'a10000', 'a10002']],
@@ -147,7 +147,7 @@ test('FUZZY tries the letters of a large alphabet in steps', () => {
   expect(steps).toBeGreaterThan(20);
 });
 
-/** Returns the least number of edits that make `prefix` a beginning of `text`. */
+/** Returns the minimum edit distance between `prefix` and any prefix of `text`. */
 function editsFor(prefix: string, text: string): number {
   let row = [0, ...[...text].map((_, i) => i + 1)];
   for (const letter of prefix) {

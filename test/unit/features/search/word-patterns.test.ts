@@ -1,4 +1,4 @@
-/** Wildcards and stems, on any bytes. */
+/** Tests wildcard matching and stemming on arbitrary bytes. */
 import { expect, test } from 'vitest';
 import { STEMMER_MODULES, takeLanguage } from '../../../../src/features/search/languages/languages.ts';
 import { wildcardPattern } from '../../../../src/features/search/query/word-patterns.ts';
@@ -22,7 +22,7 @@ test('a wildcard fits the words that its regular expression does, and they begin
   }
 });
 
-// A stemmer that threw would do so in the midst of a change of the dictionary.
+// A stemmer must never throw, because it runs while the term dictionary is being modified.
 test.each(['english', ...STEMMER_MODULES.keys()])('the stemmer for %s turns any bytes into bytes', (name) => {
   const language = takeLanguage(new Words([name]));
   const pieces = [...[..."aeinsy'-_1ßäéıґаиςαալاलाர்😀"].map(bytesOf), '\0', '\xff'];

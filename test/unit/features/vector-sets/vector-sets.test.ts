@@ -39,7 +39,7 @@ function inSteps(
     reply = decodeReply(Buffer.from(bytes));
   };
   session.peer = { complete, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
-  // Each reading of this clock ends a slice, so that a poll runs one step.
+  // This clock advances by 1 ms on every read, which exhausts the time slice, so each poll runs exactly one step.
   let ms = 0;
   server.uptimeMs = () => (ms += 1);
   const { dispatcher } = server.parts();
@@ -71,7 +71,7 @@ describe('a search of a large set', () => {
   test('finds each lasting element once while others come and go', () => {
     renew();
     const { reply } = inSteps(server, ALL, (step) => {
-      // The element comes back in a row that the search has not reached.
+      // Remove and re-add the elements, so that an element moves to a row that the search has not reached yet.
       for (const i of [step, 2000 - step]) server.run('VREM', 'v', `e${i}`);
       for (const i of [step, 2000 - step]) server.run('VADD', 'v', ...onCircle(i), `e${i}`, 'NOQUANT');
     });

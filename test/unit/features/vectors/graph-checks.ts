@@ -1,4 +1,4 @@
-/** What tests of graphs share: data with clusters, the work of the upkeep, and the invariants. */
+/** Helpers for HNSW tests: clustered data, synchronous graph building, and invariant checks. */
 import { expect } from 'vitest';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { GRAPH, GROUP_ROWS, rowOfLink } from '../../../../src/features/vectors/graph-layout.ts';
@@ -6,30 +6,31 @@ import { GraphLinker } from '../../../../src/features/vectors/graph-linker.ts';
 import { Pace } from '../../../../src/features/vectors/pace.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
 
-/** Returns a function with numbers in [-1, 1), the same ones in each run. */
+/** Returns a deterministic generator of pseudo-random numbers in [-1, 1). */
 export function randomNumbers(state = 1): () => number {
   return () => (state = (Math.imul(state, 1664525) + 1013904223) | 0) / 2 ** 31;
 }
 
-/** Returns a function with vectors of float32 around 50 topics, to whose numbers `offset` is added. */
+/** Returns a generator of float32 vectors that are clustered around 50 centers. `offset` is added to each component. */
 export function clustered(random: () => number, dimensions: number, offset = 0): () => Float64Array {
   const topics = Array.from({ length: 50 }, () => Float64Array.from({ length: dimensions }, random));
   return () => topics[Math.floor((random() + 1) * 25)].map((number) => Math.fround(offset + number + 0.7 * random()));
 }
 
-/** Returns the share of the true hits of all queries that were found. */
+/** Returns the recall: the share of the exact hits of all queries that were found. */
 export function recallOf(found: readonly unknown[][], truth: readonly unknown[][]): number {
   return truth.flatMap((hits, i) => hits.filter((hit) => found[i].includes(hit))).length / truth.flat().length;
 }
 
-/** Does what the workers do between commands. */
+/** Inserts all pending rows and completes all repairs, as the workers do between commands. */
 export function linkAll(arena: Arena): void {
   const linker = new GraphLinker(new VectorRows(arena));
   while (linker.step(new Pace(200)));
 }
 
 /**
- * Checks all graphs of an arena. Returns for each its linked rows, their mean links, and the share that walks reach.
+ * Checks the invariants of all graphs of an arena. Returns, for each graph, the number of linked rows, their mean
+ * degree in layer 0, and the share of them that is reachable from the entry point of layer 0.
  */
 export function checkGraphs(arena: Arena): { linked: number; degree: number; reached: number }[] {
   const rows = new VectorRows(arena);

@@ -1,4 +1,4 @@
-/** The graphs of vector sets and of indexes, as commands see them. */
+/** Tests the HNSW graphs of vector sets and indexes through commands. */
 import { describe, expect, test } from 'vitest';
 import { MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 import { GRAPH } from '../../../../src/features/vectors/graph-layout.ts';
@@ -11,7 +11,7 @@ import { checkGraphs, linkAll, randomNumbers, recallOf } from './graph-checks.ts
 const COUNT = 3000;
 const DIMENSIONS = 32;
 const random = randomNumbers();
-/** Evenly spread vectors are hard for a graph, so a narrow walk shows by its misses. */
+/** Uniformly distributed vectors are hard for HNSW, so a small ef measurably lowers the recall. */
 const nextBlob = (): Buffer => blobOf(Array.from({ length: DIMENSIONS }, random));
 const queries = Array.from({ length: 30 }, nextBlob);
 
@@ -264,7 +264,7 @@ describe('an index', () => {
     const linked = Number(info('i')['hnsw_linked']);
     for (const [i, blob] of queries.entries()) server.call('HSET', `d${i + 200}`, 'v', blob);
     expect(hits('i', KNN).map(([first]) => first)).toEqual(queries.map((_, i) => `d${i + 200}`));
-    // The first rows of a shard were rounded without the centre, so they change once.
+    // The first rows of a shard were quantized without the center, so rewriting them changes their bytes once.
     expect(linked).toBeGreaterThan(2 * COUNT - 10);
     expect(info('i')['hnsw_linked']).toBe(linked - queries.length);
     for (const name of ['i', 'flat']) server.call('FT.DROPINDEX', name);

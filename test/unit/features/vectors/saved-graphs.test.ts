@@ -58,7 +58,7 @@ async function restore(table: Table, { path }: SavedGraph, between?: () => void)
   );
 }
 
-/** Returns the neighbours of each vector in each layer, independently of the row numbers. */
+/** Returns the neighbors of each vector in each layer, independently of the row numbers. */
 function topologyOf({ graph, vectors }: Table): Record<string, number[][]> {
   const nameOf = (row: number): number => vectors.get(row)![0] + vectors.get(row)![1] / 3;
   const layersOf = (row: number): number[][] =>
@@ -76,7 +76,7 @@ function expectHealthy(table: Table): void {
 }
 
 test.each(METRICS)('a graph by %s is restored link for link, also from a graph that was restored', async (metric) => {
-  // The offset makes the rows relative to a centre, which differs between the tables.
+  // The offset makes the rows relative to a center, which differs between the tables.
   let table = linkedTable(metric, clustered(random, DIMENSIONS, 1));
   const expected = JSON.stringify(Object.entries(topologyOf(table)).sort());
   const topLayer = table.graph.topLayer();

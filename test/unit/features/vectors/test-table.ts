@@ -1,4 +1,4 @@
-/** Tables of rows in one arena, which tests of graphs compare with a plain loop. */
+/** Row tables in one arena, whose graph searches the tests compare with a brute-force search. */
 import { expect } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { distance, type Metric } from '../../../../src/features/vectors/distances.ts';
@@ -23,11 +23,11 @@ export interface Request {
   readonly count?: number;
   readonly radius?: number;
   readonly matches?: (row: number) => boolean;
-  /** It runs between the steps, which are then very short. */
+  /** Called between the steps of the search, which are very short. */
   readonly between?: () => void;
 }
 
-/** A table of rows with its true vectors. */
+/** A row table with its exact vectors. */
 export class Table {
   readonly root: number;
   readonly vectors = new Map<number, Float64Array>();

@@ -1,4 +1,4 @@
-/** Graphs over rows, compared with a plain loop. */
+/** Compares HNSW searches over row tables with a brute-force search. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { distance, METRICS, type Metric } from '../../../../src/features/vectors/distances.ts';
 import { defaultLevelOf, GRAPH, MIN_GRAPH_ROWS, rowInLayer } from '../../../../src/features/vectors/graph-layout.ts';
@@ -61,7 +61,7 @@ describe('a graph', () => {
       linkAll(arena);
       const [{ linked, reached }] = checkGraphs(arena);
       expect(table.graph.backlog).toBe(0);
-      // The first rows are rounded without the centre, so a large offset makes them look the same.
+      // The first rows are quantized without the center, so a large offset makes them indistinguishable.
       expect(linked).toBeGreaterThanOrEqual(2 * COUNT - (offset === 1000 ? CENTRE_SAMPLES : 0));
       expect(reached).toBeGreaterThan(metric === 'IP' ? 0.9 : 0.999);
       expect(table.recall()).toBeGreaterThan(0.95);

@@ -71,7 +71,7 @@ describe('other tokens', () => {
     ['\x1bLua', "test:1: unexpected symbol near 'char(27)'"],
     ['# comment', "test:1: unexpected symbol near '#'"],
     ['x = \xe9', "test:1: unexpected symbol near '\xe9'"],
-    // Lua uses zero for "no token".
+    // Lua uses the token value 0 for "no token", so the message for a NUL byte has no "near" part.
     ['x = \0', 'test:1: unexpected symbol'],
     ['\r\n\n\r\n\r =', "test:4: unexpected symbol near '='"],
   ])('%j', (source, message) => {

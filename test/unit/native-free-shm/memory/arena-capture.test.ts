@@ -28,7 +28,7 @@ class Undo implements CaptureSink {
       this.old.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
   }
 
-  /** Copies only the announced bytes. */
+  /** Saves only the byte range that is about to be modified. */
   changingPart(handle: number, buf: Buffer, start: number, _bytes: number, offset: number, partBytes: number): void {
     if (this.fresh.has(handle) || this.old.has(handle)) return;
     this.partly.add(handle);

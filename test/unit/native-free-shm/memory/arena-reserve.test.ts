@@ -117,7 +117,7 @@ describe('Arena.reserve', () => {
     const random = seeded(1);
     const slab = 65_536;
     for (const slabs of [70, 76, 90, 400, 600]) {
-      // one long run, and free slabs separated by used ones
+      // Test two layouts: one long run of free slabs, and free slabs separated by used slabs.
       const whole = createArenaMemory(slabs * slab);
       const scattered = createArenaMemory(2 * slabs * slab);
       const filler = new Arena(scattered);

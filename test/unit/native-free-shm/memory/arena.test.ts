@@ -97,7 +97,7 @@ describe('arena', () => {
   it('serves values of 512 MiB from several segments', () => {
     const memory = createArenaMemory(3 * GIB);
     const arena = new Arena(memory);
-    // Half of the first GiB is in shorter segments.
+    // Only five blocks fit in 3 GiB, because half of the first GiB consists of segments shorter than 512 MiB.
     const handles = [1, 2, 3, 4, 5].map(() => arena.allocate(512 * MIB));
     expect(new Set(handles.map((handle) => handle >>> SEGMENT_SHIFT))).toEqual(new Set([1, 2, 3]));
     expect(() => arena.allocate(512 * MIB)).toThrow(ArenaFullError);

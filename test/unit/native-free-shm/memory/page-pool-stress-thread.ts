@@ -1,6 +1,6 @@
 /**
- * One of several threads that grow and shrink arenas in a pool that is too small for all, while they prefault and purge
- * it.
+ * A thread of the page pool stress test. The threads grow and shrink their arenas in a pool that is too small for all
+ * of them, and concurrently prefault and purge the pool.
  */
 import { workerData } from 'node:worker_threads';
 import { seeded } from '../entry-fixture.ts';

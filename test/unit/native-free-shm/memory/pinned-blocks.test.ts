@@ -1,5 +1,6 @@
 /**
- * Long blocks that are copied without the latch: pinned bytes do not change, and threads that give up lose no memory.
+ * Tests large blocks that are copied without holding the latch: pinned bytes must not change, and a thread that
+ * abandons a copy must not leak memory.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -9,7 +10,7 @@ import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.t
 
 const ARENA_BYTES = 8 << 20;
 
-/** A block of the test: in the data, or only pinned. */
+/** A block in the test's model. It is either part of the stored data, or kept alive only by pins. */
 interface Block {
   handle: number;
   bytes: number;
@@ -36,7 +37,7 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 class World {
   readonly memory = createArenaMemory(ARENA_BYTES);
   readonly arena = new Arena(this.memory);
-  /** Another thread's object for the same memory, which removes pins. */
+  /** A second Arena on the same memory, which stands for another thread that unpins blocks. */
   readonly other = new Arena(this.memory);
   blocks: Block[] = [];
   private positions = 0;

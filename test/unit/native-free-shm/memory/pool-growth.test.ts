@@ -1,4 +1,7 @@
-/** A pool commits its segments as they are needed. A clone of its memory stands for a thread that has begun earlier. */
+/**
+ * Checks that a pool commits its segments on demand. A clone of the pool's memory stands for a thread that started
+ * before the pool grew.
+ */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
@@ -17,7 +20,7 @@ const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 const LOG_BLOCK_PAGES = 64;
 
-/** Returns a pool whose data has filled 64 MiB when the system began to refuse. */
+/** Returns a pool that contains 64 MiB of data and for which the OS denies any further memory. */
 function refusedPool() {
   const memory = createPoolMemory(GIB, 256 * MIB);
   const arena = new Arena(createArenaIn(memory));

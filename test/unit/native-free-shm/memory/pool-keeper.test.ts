@@ -8,7 +8,10 @@ const MIB = 2 ** 20;
 function setUp(canDiscard = true) {
   const arena = new Arena(createArenaIn(poolOfOneSegment(256 * MIB)));
   const keeper = new PoolKeeper(arena.pool, () => (canDiscard ? () => true : null));
-  /** Plans at `uptimeMs`, does all steps, and returns the free and resident MiB. */
+  /**
+   * Plans the pool's maintenance at `uptimeMs`, runs all its steps, and returns the MiB that are free but still
+   * resident.
+   */
   const work = (uptimeMs: number, maxGrowthBytes = Infinity): number => {
     for (keeper.plan(uptimeMs, maxGrowthBytes); keeper.hasWork; ) keeper.step();
     return arena.pool.sizes().dirtyBytes / MIB;

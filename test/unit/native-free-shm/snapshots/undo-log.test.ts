@@ -1,4 +1,4 @@
-/** The undo log compared with a model: undo restores the state at begin, keep leaves the new state. */
+/** Compares the undo log with a model: `undo` restores the state at `begin`, and `keep` retains the new state. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';

@@ -1,6 +1,6 @@
 /**
  * A ringer or the owner in the doorbell stress test. A ringer increments its number, wakes the owner, and blocks until
- * the owner echoes this number: one lost wake-up stops it.
+ * the owner echoes that number, so a single lost wake-up blocks the ringer.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
@@ -56,7 +56,7 @@ function wakeAndWait(): void {
   parentPort!.postMessage(report);
 }
 
-/** True when all ringers are finished. */
+/** Echoes the ringers' new numbers. Returns true once all ringers have finished. */
 function answer(): boolean {
   report.polls++;
   for (let r = 0; r < job.ringers; r++) {

@@ -1,6 +1,6 @@
 /**
- * Requests latch priority and passes it on as fast as possible. While it has priority it changes plain numbers that no
- * other thread may change.
+ * Repeatedly requests and releases latch priority, as fast as possible. While this thread has priority, it modifies
+ * non-atomic counters that no other thread may modify.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
@@ -11,7 +11,7 @@ export interface PriorityJob {
   threads: number;
   priorityMemory: SharedArrayBuffer;
   doorbellMemory: SharedArrayBuffer;
-  /** Two plain Int32, both the number of times that any thread had priority. */
+  /** Two non-atomic Int32 counters. Each counts how often any thread has had priority. */
   dataMemory: SharedArrayBuffer;
   runMs: number;
   lostMs: number;

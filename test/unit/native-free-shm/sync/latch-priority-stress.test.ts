@@ -1,4 +1,4 @@
-/** Latch priority with real threads: one at a time, and every thread gets it. */
+/** Tests latch priority with real threads: only one thread has priority at a time, and no thread starves. */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../../native-free-shm/sync/latch-priority.ts';

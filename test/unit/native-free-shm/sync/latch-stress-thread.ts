@@ -20,7 +20,7 @@ export interface LatchJob {
   latchMemory: SharedArrayBuffer;
   doorbellMemory: SharedArrayBuffer;
   priorityMemory: SharedArrayBuffer;
-  /** Per latch 16 plain Int32 that must always be equal. */
+  /** For each latch, 16 non-atomic Int32 values that must be equal whenever the latch is acquired. */
   dataMemory: SharedArrayBuffer;
   /** Int32: number of threads that are ready. */
   startMemory: SharedArrayBuffer;
@@ -28,9 +28,9 @@ export interface LatchJob {
   style: 'blocking' | 'events';
   /** Latches of one round: all, one at random, or a random set. */
   pick: 'all' | 'one' | 'some';
-  /** The share of the rounds that try to share their latches, and then only check the numbers. */
+  /** The fraction of rounds that try to acquire their latches in shared mode, and then only check the numbers. */
   reads: number;
-  /** Failures before it requests priority; Infinity = never. */
+  /** The number of failed attempts after which the thread requests latch priority, or Infinity for never. */
   failuresBeforePriority: number;
   spinMicros: number;
   holdSpins: number;
@@ -40,7 +40,7 @@ export interface LatchJob {
 
 export interface LatchReport {
   rounds: number;
-  /** Rounds × latches of the round, per latch. */
+  /** For each latch, the number of rounds in which this thread modified the latch's numbers. */
   perLatch: number[];
   sharedRounds: number;
   sleeps: number;
@@ -206,7 +206,10 @@ function runEvents(): void {
   });
 }
 
-/** A place in the priority queue must be given up properly, or all threads behind it wait forever. */
+/**
+ * Posts the report and leaves the priority queue. A thread must give up its place in the queue, or all threads queued
+ * after it would wait forever.
+ */
 function finish(): void {
   parentPort!.postMessage(report);
   while (latchPriority.requested()) {

@@ -86,8 +86,8 @@ test('an operation that needs all latches succeeds while other threads keep them
 }, async () => {
   const busy: Thread = { pick: 'one', holdSpins: 100 };
   const reports = await run(4, [busy, busy, busy, { pick: 'all', failuresBeforePriority: 3, holdSpins: 1 }]);
-  // Expected failures: failuresBeforePriority, one per other thread that requests priority (none here), one per
-  // overtaking thread and latch.
+  // The expected number of failed attempts is failuresBeforePriority, plus one for each other thread that requests
+  // priority (none here), plus one per latch for each thread that overtakes this thread.
   expect(reports[3].maxFailures).toBeLessThan(100);
 });
 

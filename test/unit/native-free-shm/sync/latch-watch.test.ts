@@ -1,4 +1,4 @@
-/** Heartbeats, and the search for latches that are held for long or were never released. */
+/** Tests heartbeats, and the detection of latches that are held for a long time or were never released. */
 import { expect, test, vi } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { HEARTBEAT_WORDS, Heartbeats } from '../../../../native-free-shm/sync/heartbeats.ts';
@@ -27,7 +27,7 @@ test('beats are counted, and ages are correct even when the 31 bits of the clock
     const before = heartbeats.beats(HOLDER);
     heartbeats.beat(HOLDER, startMs);
     expect(heartbeats.beats(HOLDER)).toBe(before + 1);
-    // The lowest bit marks that the thread has sent a heartbeat.
+    // An age may be off by 1 ms, because the lowest bit of the timestamp marks that the thread has sent a heartbeat.
     for (const age of [0, 1, 2, 10, 100, 100_000]) {
       expect(Math.abs(heartbeats.ageMs(HOLDER, startMs + age) - age)).toBeLessThanOrEqual(1);
     }

@@ -26,7 +26,7 @@ class Fleet {
     const bells = words((MAX_THREAD + 1) * DOORBELL_WORDS);
     for (let t = 0; t <= MAX_THREAD; t++) this.doorbells.push(new Doorbell(bells, t * DOORBELL_WORDS));
     const priorityWords = words(LATCH_PRIORITY_WORDS);
-    // tickets are about to wrap
+    // Start the ticket counters just below the int32 maximum, so that they wrap around during the test.
     priorityWords[0] = priorityWords[1] = 0x7ffffffd;
     this.latches = numbers.map((me) =>
       Array.from({ length: latchCount }, (_, l) => new Latch(this.latchWords, l * LATCH_WORDS, me, this.doorbells)),
@@ -125,7 +125,8 @@ describe('sharers', () => {
       const [holder, sharer] = fleet.latches.map(([latch]) => latch);
       const spy = vi.spyOn(Atomics, 'load').mockImplementationOnce(((array: Int32Array, index: number) => {
         const word = load(array, index);
-        // The other thread has seen the free word, too. It sets its bit after the holder has come.
+        // The other thread has also seen the latch as free. It sets its sharer bit after the exclusive holder has
+        // acquired the latch.
         expect(holder.tryAcquire()).toBe(true);
         fleet.latchWords[6 + (other >>> 5)] |= 1 << (other & 31);
         return word;

@@ -1,4 +1,7 @@
-/** The logic of a version. Whether a processor keeps the order cannot be tested on one that always does. */
+/**
+ * Tests the logic of the version counter that validates optimistic reads. Memory ordering itself cannot be tested on a
+ * CPU that never reorders these accesses.
+ */
 import { expect, test } from 'vitest';
 import { beginChange, endChange, isUnchanged } from '../../../../native-free-shm/sync/memory-order.ts';
 

@@ -17,7 +17,7 @@ async function run(
   blockCount: number,
 ): Promise<RingReport[]> {
   const there = createRingMemory(capacityBytes);
-  // positions just before int32 wraps, so that a run of moderate length crosses it
+  // Start both ring positions just below the int32 maximum, so that they wrap around even in a short run.
   new Int32Array(there)[0] = new Int32Array(there)[32] = 0x7fffffff & ~(capacityBytes - 1);
   const shared = {
     there,

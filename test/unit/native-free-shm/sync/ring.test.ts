@@ -53,7 +53,7 @@ class Bench {
     } else {
       this.pending = message;
       this.blocked = true;
-      // a full ring publishes everything
+      // A writer that finds the ring full publishes all messages written so far.
       this.published = this.expected.length;
     }
   }

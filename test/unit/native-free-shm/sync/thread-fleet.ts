@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 
 /** Length of one stress run: short by default, SKEIN_STRESS_SECONDS for a thorough one. */
 export const STRESS_MS = process.env.SKEIN_STRESS_SECONDS ? Number(process.env.SKEIN_STRESS_SECONDS) * 1000 : 800;
-/** A wake-up that takes longer is lost. Far above any pause of a busy machine. */
+/** A wake-up that takes longer than this counts as lost. The value is far above any pause on a busy machine. */
 export const LOST_MS = 45_000;
 /** Timeout of a test that contains `runs` stress runs. */
 export const stressTimeout = (runs: number): number => runs * (STRESS_MS + 2 * LOST_MS);

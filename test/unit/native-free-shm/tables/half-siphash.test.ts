@@ -35,7 +35,7 @@ function plainHalfSipHash(c: number, d: number, k0: number, k1: number, bytes: U
 
 describe('HalfSipHash', () => {
   it('the reference implementation gives the published values of HalfSipHash-2-4', () => {
-    // key 00 01 … 07, messages '', 00, 00 01
+    // The published test vectors for the key 00 01 … 07 and the messages '', 00, and 00 01.
     const published = [0x5b9f35a9, 0xb85a4727, 0x03a662fa];
     published.forEach((value, length) => {
       const message = Uint8Array.from({ length }, (_, i) => i);
@@ -68,7 +68,7 @@ describe('HalfSipHash', () => {
     }
     for (const counts of [low, top]) {
       const chiSquare = counts.reduce((sum, n) => sum + (n - keys / 256) ** 2 / (keys / 256), 0);
-      // 255 degrees of freedom: 99.99 % stay below 348
+      // With 255 degrees of freedom, the chi-square statistic of a uniform hash is below 348 in 99.99 % of cases.
       expect(chiSquare).toBeLessThan(360);
     }
   });

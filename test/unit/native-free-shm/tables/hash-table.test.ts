@@ -69,7 +69,7 @@ class Pair {
 
 const sip = new HalfSipHash(0x1234567, -77);
 const goodHash = (key: Buffer): number => sip.hash(key, 0, key.length);
-/** Few buckets, few tags: long overflow chains and many equal hashes. */
+/** A deliberately poor hash that uses few buckets and few tags, to produce long overflow chains and many collisions. */
 const badHash = (key: Buffer): number => (key.length & 3) | ((key.length % 3) << 24);
 
 const keyText = fc.oneof(
@@ -246,7 +246,7 @@ describe('hash table', () => {
     expect(draws.size).toBe(keys);
     let chiSquare = 0;
     for (const drawn of draws.values()) chiSquare += (drawn - 200) ** 2 / 200;
-    // 99 degrees of freedom: 99.9 % of fair draws stay below 148
+    // With 99 degrees of freedom, the chi-square statistic of fair sampling is below 148 in 99.9 % of cases.
     expect(chiSquare).toBeLessThan(160);
     for (const key of [...pair.model.keys()].slice(1)) pair.remove(key);
     expect(pair.table.randomEntry(pair.root, random)).toBe([...pair.model.values()][0]);

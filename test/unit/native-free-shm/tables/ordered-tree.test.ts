@@ -115,7 +115,7 @@ describe('ordered tree', () => {
         let nextId = 1;
         const drop = (at: number): void => {
           const [[k, id]] = model.splice(at, 1);
-          // a removal by rank needs no probe
+          // Invalidate the tie-break probe, to check that removal by rank does not use it.
           if (id % 2 === 0) f.tie.probe = -1;
           expect(id % 2 === 0 ? f.tree.removeRank(f.root, at) : take(f, k, id)).toBe(id << 1);
         };

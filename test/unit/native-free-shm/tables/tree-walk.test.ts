@@ -20,7 +20,7 @@ test('a walk returns the elements of a tree of any size in order', () => {
       expect(walk.count).toBe(size);
       expect(met).toEqual([...model].sort((a, b) => a - b));
     }
-    // each number once, in mixed order
+    // Insert each number once, in a scrambled order.
     const entry = 1 + ((size * 7919) % 3001);
     tree.insert(root, entry * 0.5, entry);
     model.push(entry);

@@ -1,16 +1,16 @@
 /**
- * Runs commands in a process whose resident size is made up: the pages of its arenas, plus a number that the test sets.
+ * Runs commands with a simulated resident set size (RSS): the pages of the arenas, plus an amount that the test sets.
  */
 import { expect, test } from 'vitest';
 import { ContainerWatch } from '../../../../src/server/main/container-watch.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 const MIB = 2 ** 20;
-/** The soft mark of this limit is at 900 MiB, and the hard one at 950. */
+/** For this memory limit, the soft threshold is 900 MiB and the hard threshold is 950 MiB. */
 const LIMIT = 1000 * MIB;
 const VALUE = 'v'.repeat(1000);
 
-/** Returns a server that has room for about 4 MiB of data. */
+/** Returns a server with about 4 MiB of memory available for data. */
 function contained(policy: string) {
   const server = new InProcess({ shards: 2 });
   server.run('CONFIG', 'SET', 'maxmemory-policy', policy, 'maxmemory-eviction-tenacity', 100);
@@ -32,7 +32,7 @@ function contained(policy: string) {
     returnPages: (bytes) => void (system.reusableBytes -= bytes),
     maxmemory: () => system.maxmemory,
   });
-  /** Measures several times. The commands in between let keys be evicted. */
+  /** Runs the memory check `times` times. Each check is followed by a command, which gives eviction a chance to run. */
   const measure = (times = 1): void => {
     for (let i = 0; i < times; i++) {
       watch.tick((system.nowMs += 100));

@@ -1,6 +1,6 @@
 /**
- * The tables that grow. In each test an object that was made first stands for another thread, and meets what lies far
- * behind the memory that it has begun with. Then the system refuses.
+ * Tests the shared tables that grow on demand. In each test, an object created before the growth stands for another
+ * thread, and accesses data far beyond the memory it initially saw. The tests then make the OS deny further memory.
  */
 import { expect, test } from 'vitest';
 import { createGrowingMemory, GrowingMemory } from '../../../../native-free-shm/growing-memory.ts';

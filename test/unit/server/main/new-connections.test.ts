@@ -17,7 +17,10 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   } as unknown as Heartbeats;
   const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
   const sent: (number | string)[] = [];
-  /** The pool starts workers up to `limit`. `asked` is the most that it was asked for. */
+  /**
+   * The state of the fake worker pool. It starts at most `limit` workers, and `asked` is the highest worker count
+   * requested so far.
+   */
   const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000, movesTls: false };
   const connections = new NewConnections({
     settings,

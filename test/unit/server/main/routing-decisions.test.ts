@@ -16,7 +16,7 @@ interface Client {
 const countsOf = (clients: Client[]): number[] =>
   Array.from({ length: WORKERS }, (_, at) => clients.filter(({ worker }) => worker === at).length);
 
-/** Plans and makes the moves of one round. Returns their number. */
+/** Plans and applies the connection moves of one routing round. Returns the number of moves. */
 function round(clients: Client[], serving: number, isContended = true): number {
   const reports = countsOf(clients).map((active, at) => {
     const movable = clients.map((client, id) => ({ ...client, id })).filter(({ worker }) => worker === at);
@@ -92,7 +92,7 @@ describe('moves', () => {
 });
 
 describe('serving workers', () => {
-  /** The count after each phase of [rounds, busy, cores]. */
+  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores]. */
   function countsAfter(...phases: [number, number, number][]): number[] {
     const serving = new ServingWorkers();
     return phases.map(([rounds, busy, cores]) => {

@@ -1,6 +1,6 @@
 /**
- * Logs and snapshots take pages without asking. So in a small pool each of them must stay within its share of the spare
- * pages.
+ * Logs and snapshots take pages from the pool without reserving them first. Checks that, in a small pool, each of them
+ * stays within its share of the spare pages.
  */
 import { expect, test } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
@@ -19,7 +19,7 @@ const MIB = 2 ** 20;
 const DATA_BYTES = 32 * MIB;
 const SHARE_BYTES = spareBytes(DATA_BYTES) / 4;
 
-/** Takes the pages that data can get, without touching them. */
+/** Allocates all pages that are available for data, without writing to them. */
 function fillWithData(pool: PoolMemory): Arena {
   const arena = new Arena(createArenaIn(pool));
   while (arena.allocatePrivate(64 * 1024) !== 0);

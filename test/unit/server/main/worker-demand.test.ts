@@ -1,10 +1,13 @@
-/** How many workers the router asks for, and how many the pool keeps. */
+/** Tests how many workers the connection router requests, and how many the worker pool keeps. */
 import { expect, test } from 'vitest';
 import type { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { ConnectionRouter } from '../../../../src/server/main/connection-router.ts';
 import { WorkerDemand } from '../../../../src/server/main/worker-demand.ts';
 
-/** Returns the count after each need. They come once a second, and the period is three seconds. */
+/**
+ * Records one value of `needs` per second, with a period of three seconds, and returns the worker count after each
+ * value.
+ */
 function countsFor(needs: number[]): number[] {
   const demand = new WorkerDemand();
   return needs.map((needed, second) => {
@@ -30,9 +33,7 @@ test('a need above a lowered limit does not come back', () => {
   expect(demand.count).toBe(2);
 });
 
-/**
- * Returns the numbers of workers that the router asks for, one after the other, while each serving worker is saturated.
- */
+/** Returns the successive worker counts that the router requests while every serving worker is saturated. */
 function growthWith(connections: number, inService: number, limit: number): number[] {
   const owners = { inService, ofShard: new Int32Array(1) };
   let nowMs = 0;
@@ -75,7 +76,8 @@ test('no more workers start than there are busy connections', () => {
 });
 
 /**
- * Returns the most workers that serve while local clients keep one busy. `busyRounds` of every ten rounds have load.
+ * Returns the maximum number of serving workers while local clients keep one worker busy for `busyRounds` of every ten
+ * rounds.
  */
 function mostServing(cores: number, busyRounds: number): number {
   let round = 0;

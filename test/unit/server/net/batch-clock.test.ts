@@ -7,7 +7,7 @@ test('only the batches of one turn share a reading, and only for a millisecond',
     () => nowMs,
     () => nowMs,
   );
-  /** Runs a batch that takes `ms`, and returns the time that it has seen. */
+  /** Simulates a batch that takes `ms`, and returns the monotonic time that the batch observed. */
   const batch = (ms: number): number => {
     clock.beginBatch();
     clock.uptimeMs = nowMs += ms;

@@ -71,8 +71,8 @@ class FakeSocket {
 }
 
 /**
- * ECHO replies with its argument, BIG <n> with n bytes, and QUIT like ECHO before closing. The test replies to PARK
- * later.
+ * A connection with a fake dispatcher that supports four commands. ECHO replies with its argument, and BIG <n> with n
+ * bytes. QUIT replies like ECHO and then closes. PARK parks the client until the test supplies the reply.
  */
 class World {
   readonly socket = new FakeSocket();

@@ -18,11 +18,12 @@ const modeOf = (name: string): number | undefined => {
 const ignore = (): void => {};
 afterAll(() => rmSync(directory, { recursive: true }));
 
-// Windows has no Unix sockets for Node.js, and no modes: a file has the rights of its directory.
+// On Windows, Node.js supports no Unix sockets, and files have no POSIX modes: they inherit the permissions of their
+// directory.
 const withModes = test.skipIf(process.platform === 'win32');
 
 withModes('the Unix socket has its mode before it listens, and is removed when it closes', async () => {
-  // Every way to listen ends in this method of Node.
+  // Every form of `listen()` eventually calls this internal method of Node.js.
   const prototype = net.Server.prototype as unknown as { _listen2(...args: unknown[]): void };
   const listen = prototype._listen2;
   let modeAtListen: number | undefined;

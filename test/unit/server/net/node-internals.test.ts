@@ -1,4 +1,7 @@
-/** A runtime that lacks a private part of Node.js gets a fallback that is reported, or an error that names the part. */
+/**
+ * Checks that when the runtime lacks a Node.js internal, the server either uses a fallback and reports it, or throws an
+ * error that names the missing internal.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import type { TLSSocket } from 'node:tls';

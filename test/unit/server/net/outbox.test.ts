@@ -44,7 +44,7 @@ class World {
   readonly effects: BatchEffects;
   /** Whether the batches write data. */
   wrote = true;
-  /** How often the thread was asked to run something in its next turn. */
+  /** The number of callbacks scheduled for the thread's next event loop turn. */
   turns = 0;
   /** Counts the checks for undrained bytes in journals that the batch did not touch. */
   strangersAsked = 0;
@@ -58,7 +58,7 @@ class World {
   syncFailed = false;
   readonly files = new MemoryFiles();
 
-  /** Runs when this thread syncs by itself. */
+  /** Called when this thread performs the sync itself, instead of the journal thread. */
   syncHere: () => void = () => {};
 
   constructor(shards: number, policy: Policy = POLICY.no, rules: DurabilityRules | null = null) {
@@ -131,7 +131,7 @@ class World {
     this.outbox.endBatch(sink, start);
   }
 
-  /** Works like `batch`, for a client that has waited since an earlier turn. */
+  /** Like `batch`, but for a client that has been waiting since an earlier event loop turn. */
   lateBatch(sink: Sink, text: string, ...shards: number[]): void {
     const start = this.reply.pos;
     this.reply.simple(text);
@@ -189,13 +189,13 @@ test('a sync on this thread is deferred for a few turns while more outputs arriv
     await new Promise(setImmediate);
   }
   await waitUntil('all have left', () => sink.sent === batches.join(''));
-  // Each sync covers the outputs of three turns.
+  // Each sync covers the outputs of three event loop turns.
   expect(syncs.length).toBe(2);
   world.write(0);
   world.batch(sink, 'alone', 0);
   const turn = world.turns;
   await waitUntil('it has left', () => sink.sent.endsWith('alone\r\n'));
-  // The sync waited for one more turn, in which nothing arrived.
+  // The sync waited for one more event loop turn, in which no output arrived.
   expect(syncs[2]).toBe(turn + 1);
   expect(sink.heldOutputs.length).toBe(0);
 });

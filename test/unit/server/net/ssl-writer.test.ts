@@ -1,10 +1,13 @@
-/** What a client that does not read can make an SslWriter hold. */
+/** Tests how much data an SslWriter buffers for a client that does not read. */
 import { expect, test } from 'vitest';
 import type { SslConnection } from '../../../../src/env/ssl-connection.ts';
 import { SslWriter } from '../../../../src/server/net/tls/ssl-writer.ts';
 import type { ClientSocket } from '../../../../src/server/net/transport.ts';
 
-/** Returns a writer whose cipher changes nothing and always has an alert, over a socket that is full until `drain`. */
+/**
+ * Returns a writer with a fake cipher that passes data through unchanged and always has a TLS alert to send. The
+ * underlying socket is full until `drain` is called.
+ */
 function setUp() {
   const sent: Buffer[] = [];
   const events: string[] = [];

@@ -1,4 +1,7 @@
-/** Journals are written out at the end of the process, also if another thread is in the middle of a write. */
+/**
+ * Checks that the journals are written to their AOF files at process exit, even if another thread is in the middle of a
+ * write.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -57,7 +57,7 @@ test('a stream of operations that always hold one of the latches does not starve
   let refused = false;
   expect(theirs.latches[0].tryAcquire()).toBe(true);
   const done = underAllLatchesSoon(ours, () => {});
-  // hand over hand: the next one is taken before the last one is released
+  // The other thread uses hand-over-hand locking: it acquires the next latch before it releases the current latch.
   await waitUntil('newcomers give way', () => {
     const next = 1 - held;
     refused = !theirs.latches[next].tryAcquire();

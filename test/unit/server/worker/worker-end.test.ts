@@ -1,11 +1,14 @@
-/** A worker ends only when it holds nothing that would be lost with its thread. */
+/** Checks that a worker exits only when it has no state that would be lost with its thread. */
 import { expect, test } from 'vitest';
 import { endIfIdle } from '../../../../src/server/worker/worker-end.ts';
 import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
 import { FIRST_WORKER } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-/** Asks the worker of an in-process server to end, as if its clients had left. Returns true if it does. */
+/**
+ * Asks the worker of an in-process server to exit, as if its clients had disconnected. Returns true if the worker
+ * exits.
+ */
 function ends(inProcess: InProcess): boolean {
   const { access, server } = inProcess;
   let hasEnded = false;

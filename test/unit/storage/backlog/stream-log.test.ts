@@ -7,7 +7,7 @@ import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
 const ID = 'a'.repeat(40);
 const MEMORY_BYTES = 2 ** 22;
 
-/** The views of two threads. */
+/** Returns two StreamLog instances on the same memory, as two threads would have. */
 function openLog(): [StreamLog, StreamLog] {
   const memory = createReplicationMemory(1, ID, MEMORY_BYTES);
   const log = new StreamLog(memory, () => {});

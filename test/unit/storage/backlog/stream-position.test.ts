@@ -1,6 +1,6 @@
 /**
- * The dialect of a history outlasts a restart, also from a file of Redis or Valkey, whose replicas may then continue
- * here.
+ * Checks that the dialect of a replication history survives a restart. This includes starting from a Redis or Valkey
+ * file, so that the replicas of that server can continue with a partial resynchronization.
  */
 import { expect, test } from 'vitest';
 import { positionFields, positionOfFields } from '../../../../src/storage/backlog/stream-position.ts';

@@ -131,7 +131,7 @@ test('after a failed sync of the log nothing becomes durable', () => {
   const world = withLog();
   world.files.failSyncs = 1;
   expect(commit(world, ALL, 'a')).toEqual([commitLogPath(world.place)]);
-  // This is a thread that has waited for the lock meanwhile.
+  // Simulate another thread that was waiting for the group commit lock during the failed sync.
   const { memory, files } = world;
   expect(new GroupCommit({ memory, files, clock: systemClock, ring() {} }).run(false, false)).toBe(false);
   expect(world.journals.map((journal) => journal.durable())).toEqual([0, 0, 0]);

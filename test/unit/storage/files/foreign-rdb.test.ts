@@ -39,7 +39,7 @@ function fileOf(signature: string, write: Write): Buffer {
   return Buffer.concat([out.buf.subarray(0, out.pos), sum]);
 }
 
-/** Some keys with the same value, so that each shard has one. */
+/** Writes each of KEYS with the same value, so that every shard receives a key. */
 function eachKey(out: RdbWriter, code: number, write: Write): void {
   for (const key of KEYS) {
     out.byte(code);

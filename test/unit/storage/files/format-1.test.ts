@@ -1,4 +1,7 @@
-/** Journal files of format 1 have mark lines for each transaction in place of links. */
+/**
+ * Tests AOF files of format 1, which identify each transaction with marker lines instead of the links of the current
+ * format.
+ */
 import { expect, test } from 'vitest';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld } from './journal-world.ts';

@@ -49,7 +49,7 @@ export class JournalWorld {
   inRotation = false;
   private sequence: number;
 
-  /** Recovers what is in `files`, or makes a data set of `shards` shards. */
+  /** Recovers the data set in `files`, or creates a data set with `shards` shards if there is none. */
   constructor(files: MemoryFiles, shards: number, policy: Policy = POLICY.everysec, loadTruncated = true) {
     this.files = files;
     this.place = placeIn(files);
@@ -82,7 +82,10 @@ export class JournalWorld {
     });
   }
 
-  /** One unit: the record `SET <key> <value>` in each of the shards, as one transaction where there are several. */
+  /**
+   * Appends one atomic unit: the record `SET <key> <value>` in each of `shards`, as one transaction if there are
+   * several shards.
+   */
   unit(shards: readonly number[], key: string, value: string): void {
     for (const shard of shards) {
       const journal = this.journals[shard];

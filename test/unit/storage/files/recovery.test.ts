@@ -15,7 +15,7 @@ import { recordFaults } from '../../../e2e/crash/fault-tally.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
 
-/** A small file: five batches, one of two records. */
+/** Returns a world with a small AOF file of five batches, one of which contains two records. */
 function smallWorld(): JournalWorld {
   const world = new JournalWorld(new MemoryFiles(), 1);
   for (let i = 0; i < 5; i++) {
@@ -275,7 +275,8 @@ describe('recovery of one shard', () => {
         files.afterPowerLoss(() => 0),
         3,
       );
-      // The syncs of the fence come when the data set is in place.
+      // The guard for Redis's files is synced after the data set is in place, so an interruption there leaves the
+      // complete data set.
       expect(world.replayed).toEqual(world.dataSet.shards === 2 ? [['0 SET k v'], ['0 SET k v']] : [[], [], []]);
     }
   });
@@ -350,7 +351,7 @@ describe('recovery of one shard', () => {
 interface ModelUnit {
   start: number;
   end: number;
-  /** Number of the unit over all shards. */
+  /** Identifies the unit across all shards. */
   id: number;
 }
 

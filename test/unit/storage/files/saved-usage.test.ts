@@ -1,4 +1,4 @@
-/** The idle time or access frequency of keys survives a snapshot if maxmemory-policy needs it. */
+/** Checks that a snapshot preserves the idle time or access frequency of keys if maxmemory-policy needs it. */
 import { expect, test } from 'vitest';
 import { KeyUsage, USAGE } from '../../../../src/storage/keyspace/key-usage.ts';
 import { InProcess } from '../../commands/in-process.ts';

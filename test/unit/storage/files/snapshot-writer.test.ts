@@ -1,4 +1,4 @@
-/** A snapshot goes to any sink, and shows the data as it was at the cut. */
+/** Checks that a snapshot can be written to any sink, and contains the data as of the snapshot point. */
 import { expect, test } from 'vitest';
 import { RdbOutput, type RdbSink } from '../../../../src/storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../../../src/storage/files/snapshot-writer.ts';

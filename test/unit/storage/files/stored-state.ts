@@ -163,7 +163,7 @@ export function replay(server: InProcess, records: readonly JournalRecord[]): vo
   server.nowMs = 0;
   for (const { f64 } of server.access.headers) f64[SHARD_F64.newestMs] = 0;
   for (const { shard, db, words } of records) {
-    // Such a command is in the journals of all shards, so it runs only once.
+    // SWAPDB, FLUSHDB and FLUSHALL are recorded in every shard's journal, so replay only the copy from shard 0.
     if (shard > 0 && WHOLE_KEYSPACE.has(words[0].toLowerCase())) continue;
     must(server, 'SELECT', db);
     must(server, ...words);

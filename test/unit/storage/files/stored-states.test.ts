@@ -1,8 +1,9 @@
 /**
- * Every state that commands can reach is written, loaded, copied and journalled, and is the same afterwards. Random
- * commands make the states; what is saved is loaded at once, so that a save that could not be loaded fails here.
+ * Checks that every state that commands can produce is unchanged after saving and loading, copying, and journal replay.
+ * Random commands create the states. Each snapshot is loaded immediately, so a snapshot that cannot be loaded fails the
+ * test. For a longer run with different commands:
  *
- *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/unit/storage/files/stored-states.test.ts     longer, with other commands
+ *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/unit/storage/files/stored-states.test.ts
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -55,7 +56,10 @@ function play(server: InProcess, commands: readonly Words[]): void {
   must(server, 'SELECT', 0);
 }
 
-/** DUMP and RESTORE, COPY and RENAME of every key in database 0, within its shard and to another one. */
+/**
+ * Asserts that DUMP with RESTORE, COPY and RENAME preserve every key in database 0, both within the key's shard and
+ * across shards.
+ */
 function expectCopied(server: InProcess, other: InProcess): void {
   for (const key of must(server, 'KEYS', '*') as string[]) {
     const state = stateOfKey(server, key);

@@ -122,7 +122,7 @@ test('property: a kill after any write keeps all written positions and tears no 
       if (next === steps.length) return;
       const { shards, drained, capacity } = steps[next];
       world.unit(shards, `k${next++}`, 'v');
-      // A copy of the memory's description gets a JointFlush of its own, as another thread does.
+      // A shallow copy of the memory descriptor gets its own JointFlush, just as another thread would.
       if (drained !== null) new Journal({ ...world.memory }, drained, files).retryDrain();
       files.capacity = capacity;
       kill();

@@ -9,7 +9,7 @@ interface MemoryFile {
   length: number;
   /** Content at the last sync. */
   synced: Buffer;
-  /** True when the name itself is on stable storage. */
+  /** True once the file's directory entry is on stable storage. */
   named: boolean;
 }
 
@@ -24,7 +24,7 @@ export class MemoryFiles implements Files {
   private nextFd = 3;
   /** Bytes that may still be written before ENOSPC. */
   capacity = Number.POSITIVE_INFINITY;
-  /** The next syncs fail with EIO. */
+  /** The number of upcoming syncs that fail with EIO. */
   failSyncs = 0;
   /** The max number of bytes per write. */
   shortWrites = Number.POSITIVE_INFINITY;

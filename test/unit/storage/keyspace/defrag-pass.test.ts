@@ -1,4 +1,7 @@
-/** Compares a server whose blocks all move with one that gets the same commands and moves nothing. */
+/**
+ * Compares a server in which defragmentation moves every block with a server that receives the same commands and moves
+ * nothing.
+ */
 import { expect, test } from 'vitest';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
@@ -44,8 +47,8 @@ function newServer(): InProcess {
 }
 
 /**
- * Makes every block of a slab move. Its place is used again at once, so a handle that is not updated leads to other
- * bytes.
+ * Makes defragmentation move every slab block. The old location is reused immediately, so a stale handle reads
+ * different bytes.
  */
 function moveEverything({ arena }: Keyspace): void {
   arena.isInSparseSlab = (handle) => arena.blockBytes(handle) <= MAX_SMALL_BYTES;

@@ -1,4 +1,7 @@
-/** Strings at the limits of the short header, which commands take from one header to the other and back. */
+/**
+ * Tests strings at the size limits of the short entry header, where commands convert an entry between the short and the
+ * long header.
+ */
 import { expect, test } from 'vitest';
 import { bulkBytes } from '../../../../src/resp/reply-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';

@@ -16,7 +16,7 @@ function workerNodes(shardOfSlot: Uint8Array, owners: number[]): WorkerNodes {
 }
 
 test('with any owners, each slot leads to its worker and the map names the nodes that count keys', () => {
-  // a slot per shard
+  // Each shard has exactly one slot.
   const slots = [0, 1, 2, 3, 4];
   const first = [0, 1, 2, 0, 1];
   const nodes = workerNodes(Uint8Array.from(slots), first);

@@ -20,7 +20,10 @@ const SIZE_COMMANDS: Readonly<Record<string, string>> = {
   stream: 'XLEN',
   vectorset: 'VCARD',
 };
-/** Their sizes depend on which keys the last STORE command has drawn. */
+/**
+ * Matches the destination keys of STORE commands. Their sizes vary with the source keys that the last such command
+ * picked at random.
+ */
 const STORE_DESTINATIONS = /^[de]:/;
 
 /** These loads measure a miss or an unchanged value on purpose, or 0 is their usual reply. */
@@ -72,7 +75,7 @@ class SweepServer {
     return { reply, didWork: hasWritten || (!mustWrite && !isEmpty(found)) };
   }
 
-  /** Lists all keys with their sizes. Strings are rounded, because counters gain digits. */
+  /** Lists all keys with their sizes. String lengths are rounded, because counters gain digits. */
   private sizes(): string {
     const keys = (this.call('KEYS', '*') as string[]).filter((key) => !STORE_DESTINATIONS.test(key)).sort();
     const sizeOf = (key: string): Reply => {

@@ -1,4 +1,7 @@
-/** Keeps the list of the state beside the keys complete, and checks what it makes of the replies of other servers. */
+/**
+ * Checks that the list of non-key server state is complete, and how the replies of other servers are interpreted for
+ * that list.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { normalize } from 'node:path';
 import { expect, test } from 'vitest';
@@ -7,8 +10,8 @@ import type { Reply } from '../../../../src/resp/reply-decoder.ts';
 import { type AskedServer, OTHER_STATE } from '../../../../src/tools/check/other-state.ts';
 
 /**
- * The commands without a key that write or administer, and change no state of the list. A container stands for its
- * subcommands.
+ * The keyless write and admin commands that change none of the listed state, grouped by the reason. A container command
+ * stands for all its subcommands.
  */
 const ELSEWHERE = {
   'they change keys': 'flushdb flushall swapdb trimslots',

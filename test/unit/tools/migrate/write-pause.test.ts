@@ -6,7 +6,9 @@ const reply = (text: string, items: Reply[] = []): Reply => ({ kind: 'string', t
 const specOf = (name: string): Reply =>
   reply('', [reply(name), reply('-3'), reply('', [reply('write'), reply('blocking')])]);
 
-/** Returns the pause of a source whose only command is BLPOP, which has run `state.pops` times. */
+/**
+ * Returns a WritePause for a fake source server whose command statistics contain only BLPOP, with `state.pops` calls.
+ */
 function pauseOf(state: { pops: number }): WritePause {
   const ask = async (command: string, ...args: string[]): Promise<Reply> =>
     command === 'COMMAND' ? reply('', args.slice(1).map(specOf)) : reply(`cmdstat_blpop:calls=${state.pops}`);
@@ -25,7 +27,7 @@ test('a blocking command counts as a write only if the pause may have lapsed', a
   await pause.verify();
   vi.setSystemTime(Date.now() + 30_000);
   await expect(pause.verify()).rejects.toThrow('has taken writes');
-  // A later renewal does not close the gap.
+  // Renewing the pause later does not undo the lapse, so the renewal also fails.
   await expect(pause.keep()).rejects.toThrow('has taken writes');
 });
 

@@ -1,4 +1,7 @@
-/** What limits a workload. Each row changes the figures of a measurement on two cores. */
+/**
+ * Tests how the tuner identifies a workload's bottleneck. Each row overrides some figures of a baseline measurement on
+ * two cores.
+ */
 import { expect, test } from 'vitest';
 import { type Evidence, evidenceBetween } from '../../../../src/diagnosis/evidence.ts';
 import { keyText } from '../../../../src/diagnosis/evidence-text.ts';
@@ -6,7 +9,7 @@ import { keySharesBetween, parseHotKeys } from '../../../../src/diagnosis/hot-ke
 import { type Limit, limitOf } from '../../../../src/diagnosis/limit.ts';
 import { infoFields } from '../../../../src/tools/tune/server-questions.ts';
 
-/** Pipelines of writes to many keys keep both cores busy. */
+/** The baseline: pipelined writes to many keys keep both cores busy. */
 const BUSY: Evidence = {
   maxWorkers: 2,
   shards: 2,

@@ -1,4 +1,4 @@
-/** Tests when ActiveDefrag works, how much, and what it gains. */
+/** Tests when ActiveDefrag runs, how much work it does, and how much memory it reclaims. */
 import { expect, test } from 'vitest';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { ActiveDefrag } from '../../../../../src/engine/dispatch/memory/active-defrag.ts';
@@ -15,7 +15,7 @@ class Rig {
   readonly defrag: ActiveDefrag;
   isOwner = true;
 
-  /** The clock advances on every read, so a tick has a few steps. */
+  /** The clock advances on every read, so each tick runs only a few steps. */
   constructor(settings: Record<string, string> = {}) {
     const all = { ...WITH_DEBUG, 'active-defrag-ignore-bytes': '1mb', ...settings };
     const server = (this.server = new InProcess({ shards: 2, journalled: false, settings: all }));
@@ -37,7 +37,7 @@ class Rig {
     return this;
   }
 
-  /** Ticks until there is nothing to do twice in a row. */
+  /** Runs ticks until two consecutive ticks leave no work to do. */
   settle(): void {
     for (let resting = 0; resting < 2; ) {
       this.defrag.tick();
@@ -113,7 +113,7 @@ test('the effort rises between the thresholds', () => {
 });
 
 test('after a pass that gains nothing, only new fragmentation starts another', () => {
-  // Slabs that are six sevenths full stay.
+  // Slabs that are 6/7 full are too dense to be defragmented.
   const rig = new Rig().fill((n) => n % 7 !== 0);
   rig.settle();
   const { visited } = rig;

@@ -1,6 +1,6 @@
 /**
- * Tests which journal position a reply depends on. The model knows no commands: it compares the contents of all keys
- * after each step, and records the journal head for those that changed.
+ * Tests which journal position a reply depends on. The model is independent of command semantics: it compares the
+ * contents of all keys after each step, and records the journal head for the keys that changed.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -53,7 +53,10 @@ class World {
     return Array.from({ length: SHARDS }, (_, shard) => new Journal(this.memory, shard, this.files));
   }
 
-  /** Returns the position that the reply shows, by shard. A command that blocks times out. */
+  /**
+   * Sends a command, and returns for each shard the journal position that the reply depends on. A command that blocks
+   * is made to time out.
+   */
   send(...words: readonly string[]): number[] {
     const { worker, client, rig } = this;
     if (worker.send(client, ...words) === null) rig.poll();

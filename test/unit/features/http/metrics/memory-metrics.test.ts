@@ -1,4 +1,4 @@
-/** What the metrics and the health checks say about memory. */
+/** Tests what the metrics and the health checks report about memory. */
 import { expect, test } from 'vitest';
 import { COUNTER } from '../../../../../src/engine/stats/server-counters.ts';
 import { answerLiveness, answerReadiness } from '../../../../../src/features/http/health-checks.ts';

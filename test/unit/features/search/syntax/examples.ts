@@ -1,8 +1,13 @@
-/** The form of the examples of docs/guide/search-syntax.md, their data, and how they are run. */
+/**
+ * Defines the format of the examples in docs/guide/search-syntax.md, their sample data, and the helpers that run them.
+ */
 import type { Reply } from '../../../../support/reply-reader.ts';
 import { blobOf, type SearchServer } from '../search-server.ts';
 
-/** An example has its inputs, its answers and a note. An answer is a text, or a pattern for the text of an error. */
+/**
+ * An example consists of its inputs, its expected answers and a note. An answer is a string, or a RegExp that matches
+ * an error message.
+ */
 export type Example = readonly (string | RegExp)[];
 
 export interface Section {
@@ -12,7 +17,7 @@ export interface Section {
   readonly inputs: readonly string[];
   readonly answers: readonly string[];
   readonly examples: readonly Example[];
-  /** Returns the answers to an example. That for an error begins with `ERROR`. */
+  /** Runs an example and returns its answers. The answer for an error reply begins with `ERROR`. */
   run(server: SearchServer, ...inputs: string[]): string[];
 }
 
@@ -48,7 +53,10 @@ export function replyText(reply: Reply): string {
   return Array.isArray(reply) ? reply.map(itemText).join(' ') : itemText(reply);
 }
 
-/** Runs commands that ` ; ` separates, and returns the first error or the last reply. `<id>` is the last cursor. */
+/**
+ * Runs commands separated by ` ; `, and returns the first error or else the last reply. `<id>` in a command stands for
+ * the most recent cursor id.
+ */
 export function runLines(server: SearchServer, lines: string): string[] {
   let [text, id] = ['', '<id>'];
   for (const line of lines.split(' ; ')) {

@@ -1,4 +1,7 @@
-/** The languages that Redis documents. Each example has two forms of a word that English does not connect. */
+/**
+ * The languages that Redis documents. Each example uses two forms of a word that the English stemmer does not reduce to
+ * the same stem.
+ */
 import { runLines, type Section, UNSUPPORTED } from './examples.ts';
 
 export const LANGUAGES: Section = {

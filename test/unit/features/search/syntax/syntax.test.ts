@@ -1,6 +1,6 @@
 /**
- * Each line of Redis's documentation of queries and options either works or gets an error. docs/guide/search-syntax.md
- * is made from these examples: `npx vitest run search/syntax --update` writes it.
+ * Checks that every query form and option in Redis's documentation either works or returns an error.
+ * docs/guide/search-syntax.md is generated from these examples by `npx vitest run search/syntax --update`.
  */
 import { describe, expect, test } from 'vitest';
 import { FUNCTIONS } from '../../../../../src/features/search/aggregate/functions.ts';

@@ -286,7 +286,7 @@ describe('damage', () => {
       const bytes = Buffer.from(whole);
       bytes[bytes.length - 1] ^= 128;
       expect(() => load(new InProcess({ shards: 3 }), fileOf(bytes), threads)).toThrow(/RDB CRC error/);
-      // with rdbchecksum no
+      // With `rdbchecksum no`, the corrupted checksum is ignored.
       const unsummed = load(new InProcess({ shards: 3 }), fileOf(bytes), threads, { sumShare: UNSUMMED });
       expect(sum(unsummed, (one) => one.keys)).toBe(45_000);
       bytes.fill(0, bytes.length - 8);
@@ -306,7 +306,7 @@ describe('damage', () => {
 
   test('random bytes either load or throw DamageError', () => {
     const { eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq } = RDB_OPCODE;
-    // forms, opcodes, and lengths of every form up to 2^63
+    // Build the input from valid type bytes, opcodes, and lengths in every encoding up to 2^63.
     const known = fc.constantFrom(...Object.values(RDB_TYPE), eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq);
     const length = fc.constantFrom(
       [0],

@@ -1,4 +1,4 @@
-/** A snapshot that is loaded while it arrives, in pieces of any length. */
+/** Tests loading a snapshot while it is being received, in chunks of any length. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DamageError } from '../../../../../src/storage/files/damage.ts';

@@ -1,4 +1,6 @@
-/** Reads RDB data through buffers of a few bytes, so that the buffer moves inside every length, string and value. */
+/**
+ * Reads RDB data through buffers of a few bytes, so that a buffer boundary falls inside every length, string and value.
+ */
 import { expect } from 'vitest';
 import { BroadcastPipe, createPipeMemory } from '../../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { runToEnd } from '../../../../../src/env/pauses.ts';
@@ -35,8 +37,8 @@ function stateAfter(loadInto: () => void): Map<string, string> {
 }
 
 /**
- * Asserts that the buffer size changes nothing for the readers of a start, a diskless sync and `skein check`. Returns
- * the state of the loaded keys.
+ * Asserts that the buffer size does not affect the RDB readers used by startup, diskless sync and `skein check`.
+ * Returns the state of the loaded keys.
  */
 export function expectSameThroughSmallBuffers(snapshot: Buffer, sizes = BUFFER_SIZES): Map<string, string> {
   const files = filesWith(snapshot);

@@ -8,7 +8,10 @@ function matches(pattern: string, text: string, nocase = false): boolean {
   return globMatch(p, 2, p.length - 1, t, 1, t.length - 2, nocase);
 }
 
-/** The plain model: the same language, written as a set of pattern positions that is advanced by each byte. */
+/**
+ * A reference model of glob matching: simulates an NFA whose state is the set of pattern positions, advanced by each
+ * byte.
+ */
 function model(pattern: string, text: string, nocase: boolean): boolean {
   if (text === '') return pattern === '' || pattern === '*';
   const fold = (ch: string): string => (nocase ? ch.toLowerCase() : ch);

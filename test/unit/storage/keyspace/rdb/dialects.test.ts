@@ -1,4 +1,4 @@
-/** Each dialect keeps what its servers know, and says what it leaves out. */
+/** Checks that each RDB dialect preserves the data that its target servers support, and reports when it omits data. */
 import { expect, test } from 'vitest';
 import {
   DIALECTS,
@@ -13,8 +13,8 @@ import { must } from '../../files/stored-state.ts';
 const FAR = 33_000_000_000_000;
 
 /**
- * Restores `key` as `copy` through a payload of the dialect. Returns its type number and version, and whether it lacks
- * data.
+ * Copies `key` to `copy` through a DUMP payload in the given dialect. Returns the payload's RDB type and version, and
+ * whether data was omitted.
  */
 function copyThrough(server: InProcess, key: string, name: DialectName): [number, number, boolean] {
   const [ks] = server.access.spaces;

@@ -36,11 +36,12 @@ const VALUES: [string, (out: RdbWriter, name: string) => void][] = [
     'a group',
     (out, name) => {
       out.byte(RDB_TYPE.streamListpacks2);
-      // no nodes and no entries; last, first and greatest deleted id; none was ever added
+      // Nine zeros: node count, entry count, the last, first and maximum deleted ids (two numbers each), and entries
+      // added.
       for (let i = 0; i < 9; i++) out.length(0);
       out.length(1);
       out.stringText(name);
-      // last id, entries read, nothing pending, no consumers
+      // Five zeros for the group: last id (two numbers), entries read, pending entry count, and consumer count.
       for (let i = 0; i < 5; i++) out.length(0);
     },
   ],

@@ -12,7 +12,7 @@ const VERSION_OF_REDIS_5 = 9;
 const call = (server: InProcess, ...words: (string | number | Buffer)[]): Reply =>
   decodeReply(Buffer.from(server.run(...words), 'latin1'));
 
-/** The nodes of a stream as DUMP writes them: how many, and for each its id and its listpack. */
+/** Returns the node section of a stream's DUMP payload: the node count, and the id and listpack of each node. */
 function nodesOf(payload: Buffer): Buffer {
   const from = new RdbReader(payload, 1, payload.length);
   for (let strings = from.length() * 2; strings > 0; strings--) from.skipString();
@@ -89,7 +89,7 @@ it('copying a corrupt value gives an error and changes nothing', () => {
 });
 
 it("entries with ids below their node's first id are found by XRANGE and XREVRANGE", () => {
-  // Redis 7.0.15: XADD 5-0 and 6-0, XDEL 6-0, XTRIM MINID 6-0, XSETID 1-0, XADD 2-0 and 3-0
+  // Dumped by Redis 7.0.15 after XADD 5-0 and 6-0, XDEL 6-0, XTRIM MINID 6-0, XSETID 1-0, and XADD 2-0 and 3-0.
   const dump =
     'EwEQAAAAAAAAAAUAAAAAAAAAAMM0QEATQAAAABkAAgECAQEBgWYCAAEDAQAgAQOBdgIEIAoAAcAKAwIB3/0gHGAWIAsA/qALAQH/AgMAAgAGAAQACgCH7cSeH06Qsg==';
   const server = new InProcess();
@@ -101,7 +101,7 @@ it("entries with ids below their node's first id are found by XRANGE and XREVRAN
 });
 
 it('entries added after XSETID lowered the last id stay in order, and can be copied and trimmed', () => {
-  // Redis 7.0.15: XADD 10-0 and 20-0, XDEL 20-0, XTRIM MINID 20-0, XSETID 5-0, XADD 6-0
+  // Dumped by Redis 7.0.15 after XADD 10-0 and 20-0, XDEL 20-0, XTRIM MINID 20-0, XSETID 5-0, and XADD 6-0.
   const dump =
     'EwEQAAAAAAAAAAoAAAAAAAAAAMMuNBM0AAAAFAABAQIBAQGBZgIAAQMBACABA4F2AgQgCgAKwAoDAgHf/CAcQBYBAf8BBgAGAAEAAwAKAB9R6Alhpud4';
   const server = new InProcess({ shards: 2, settings: { 'stream-node-max-entries': '2' } });

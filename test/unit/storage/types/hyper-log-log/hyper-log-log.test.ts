@@ -22,7 +22,7 @@ import { MurmurHash64 } from '../../../../../src/storage/types/hyper-log-log/mur
 
 const SEED = 0xadc83b19;
 
-/** The hash as its author defines it, in 64 bits. */
+/** A reference implementation of MurmurHash64A, using 64-bit bigint arithmetic. */
 function murmurModel(bytes: Buffer): bigint {
   const cut = (n: bigint) => BigInt.asUintN(64, n);
   const m = 0xc6a4a7935bd1e995n;
@@ -172,7 +172,8 @@ describe('registers', () => {
       for (const one of [a, b, union]) one.clear();
       const model = new Uint8Array(REGISTERS);
       for (let i = 0; i < REGISTERS; i++) {
-        // An odd factor permutes the 4096 pairs, so that neighbours differ in both heights.
+        // Multiplying by an odd factor permutes the 4096 pairs of register values, so that adjacent registers differ in
+        // both values.
         const pair = ((i + shift) * 1237) & 4095;
         a.raise(i, pair & 63, 0);
         b.raise(i, pair >> 6, 0);

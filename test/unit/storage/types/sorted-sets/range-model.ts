@@ -1,4 +1,4 @@
-/** The meaning of a range of scores, for comparison with the searches. */
+/** Returns true if `score` is in the range. This is the reference against which the range searches are compared. */
 import type { ScoreRange } from '../../../../../src/storage/types/sorted-sets/score-range.ts';
 
 export function isInRange({ min, max, minExcluded, maxExcluded }: ScoreRange, score: number): boolean {

@@ -252,8 +252,8 @@ describe('sorted set', () => {
     const pair = new Pair(128, 64);
     for (let i = 0; i < 30_000; i++) pair.add(`member:${i * 7919}`, (i * 2_654_435_761) % 1_000_003, 0);
     pair.sets.check(pair.root, pair.encoding);
-    // Redis: a skiplist node of 24 + 16 * 1.33, a string of 16 or more, a dictionary entry of 24 and 8 of its buckets:
-    // 95 bytes
+    // Redis needs about 95 bytes per member: a skiplist node (24 + 16 * 1.33), a string (16 or more), a dict entry
+    // (24), and a bucket (8).
     expect(pair.sets.memoryBytes(pair.root, pair.encoding, 0) / 30_000).toBeLessThan(0.9 * 95);
     pair.free();
   });

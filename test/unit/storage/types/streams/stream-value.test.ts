@@ -232,7 +232,7 @@ describe('streams', () => {
       const bytes = Buffer.from(arena.buf[node >>> SEGMENT_SHIFT].subarray(start, start + nodes.bytes(node)));
       nodes.firstId(node, id);
       const entries = new NodeEntries();
-      // number of fields, flags of the first entry
+      // Corrupt the field count, and then the flags of the first entry.
       for (const at of [10, bytes.indexOf(Buffer.from([0, 1, 2, 1])) + 2]) {
         const damaged = Buffer.from(bytes);
         damaged[at] = 7;

@@ -9,7 +9,9 @@ import {
 
 type Name = keyof typeof BIT_OPERATION;
 
-/** Byte by byte: the first source and the others. */
+/**
+ * A bytewise model of each operation. `x` is the byte of the first source, and `ys` are the bytes of the other sources.
+ */
 const MODEL: Record<Name, (x: number, ys: readonly number[]) => number> = {
   and: (x, ys) => ys.reduce((a, b) => a & b, x),
   or: (x, ys) => ys.reduce((a, b) => a | b, x),

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { commonLength, commonRuns } from '../../../../../src/storage/types/strings/common-subsequence.ts';
 
-/** The table of lengths, as a textbook has it. */
+/** Computes the table of LCS lengths with the textbook dynamic programming algorithm. */
 function lengths(a: string, b: string): number[][] {
   const table = Array.from({ length: a.length + 1 }, () => new Array<number>(b.length + 1).fill(0));
   for (let i = 1; i <= a.length; i++) {
@@ -49,7 +49,7 @@ describe('the longest common subsequence', () => {
         for (let i = found.runs.length - 3; i >= 0; i -= 3) {
           const [atA, atB, bytes] = found.runs.slice(i, i + 3);
           for (let k = 0; k < bytes; k++) pairs.push([atA + k, atB + k]);
-          // runs do not touch each other
+          // Runs must be maximal: no run may be adjacent to the previous run in both strings.
           if (i > 0) expect([atA + bytes, atB + bytes]).not.toEqual([found.runs[i - 3], found.runs[i - 2]]);
         }
         expect(pairs).toEqual(expected);
