@@ -1,18 +1,18 @@
-# What .ci/run and .ci/full share. Nothing is tried twice, and a test of vitest may be skipped only for lack of the outside data.
-# Both need Debian 12, root (for its packages and for network namespaces) and micromamba.
+# Functions shared by .ci/run and .ci/full. No step is retried, and a vitest test may be skipped only if the external test data is missing.
+# Both scripts need Debian 12, root (to install packages and create network namespaces) and micromamba.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 exec </dev/null
 export CI=true
-# vitest.config.ts sets this too; here it reaches the servers of Redis's suites.
+# vitest.config.ts also sets this variable. It is exported here for the servers that Redis's suites start.
 export SKEIN_ASSERT_LATCHES=yes
-# A request to the registry that stalls is sent again after half a minute, and not after five.
+# Retry a stalled npm registry request after 30 seconds instead of the default five minutes.
 export npm_config_prefer_offline=true npm_config_fetch_timeout=30000 npm_config_fetch_retries=5 npm_config_fetch_retry_mintimeout=1000
 report=$(mktemp -d)
 touch "$report"/{counts,failures,files,groups}
-# Each line of `counts` has the numbers of passed, failed, skipped and perhaps adapted tests.
+# Each line of `counts` contains the numbers of passed, failed, skipped and (optionally) adapted tests.
 
-# Each step runs in a process group of its own, so that whatever ends this script ends what the step has started.
+# Each step runs in its own process group, so that all its processes can be killed when this script exits for any reason.
 finish() {
   local group
   kill $(jobs -p) 2>/dev/null
@@ -22,7 +22,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM HUP
 
-# The limits end a step that hangs. A slow machine must not reach them.
+# Runs a command with a timeout. The timeout only terminates a step that hangs, so it must be long enough for a slow machine.
 step() { # step SECONDS COMMAND...
   local seconds=$1 label=${LABEL:-${*:2}} began=$SECONDS group status
   shift
@@ -42,14 +42,14 @@ step() { # step SECONDS COMMAND...
 fail() { echo 0 1 0 >>"$report/counts"; echo "failed: $*" >>"$report/failures"; }
 must() { step "$@" || fail "${@:2}"; }
 
-# Installs what is missing of the programs that both levels need, and of the others that are named.
+# Installs the Debian packages of missing programs: the programs that both scripts need, and the programs given as arguments.
 packages() { # packages PROGRAM-OR-FILE:PACKAGE...
   local missing=() pair
   for pair in redis-server:redis-server redis-cli:redis-tools tclsh:tcl dpkg-source:dpkg-dev openssl:openssl ip:iproute2 pgrep:procps \
     nft:nftables strace:strace "$@"; do
     command -v "${pair%%:*}" >/dev/null || [[ $pair == /* && -e ${pair%%:*} ]] || missing+=("${pair#*:}")
   done
-  # tclsh ends with status 0 after an error in its standard input
+  # Exit explicitly, because tclsh exits with status 0 after an error in a script read from standard input.
   tclsh <<<'exit [catch {package require tls}]' >/dev/null 2>&1 || missing+=(tcl-tls)
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
   [[ ${#missing[@]} == 0 ]] && return
@@ -58,7 +58,7 @@ packages() { # packages PROGRAM-OR-FILE:PACKAGE...
   must 300 apt-get install -y -qq --no-install-recommends "${missing[@]}"
 }
 
-# Runs a command that takes the options of vitest.
+# Runs a command that accepts vitest options, and adds its results to the report.
 tests() { # tests SECONDS COMMAND...
   local json status
   json=$(mktemp "$report/XXXXXX.json")
@@ -82,7 +82,7 @@ suite() { # suite SECONDS SCRIPT ARGUMENT...
   [[ $status == 0 || ${BASH_REMATCH[3]} != 0 ]] || fail "$label"
 }
 
-# The last lines are often all that is kept of a run. Fails if anything has failed.
+# Prints timings, failures and totals, because often only the last lines of a run are kept. Fails if any step or test has failed.
 summary() {
   echo 'The longest test files:'
   sort -rn "$report/files" | head -n "${CI_LONGEST_FILES:-15}"

@@ -18,7 +18,7 @@ function noticeOf(name: string): string {
   const directory = join(PROJECT, 'node_modules', name);
   const { version, license } = packageJson(directory);
   const files = readdirSync(directory).filter((file) => /^(licen[cs]e|notice)/i.test(file));
-  if (files.length === 0) throw new Error(`${name} has no file with its licence`);
+  if (files.length === 0) throw new Error(`${name} has no licence file`);
   const texts = files.map((file) => readFileSync(join(directory, file), 'utf8').trim());
   return `==== ${name} ${version} (${license})\n\n${texts.join('\n\n')}\n`;
 }

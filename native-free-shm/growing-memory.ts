@@ -8,7 +8,7 @@
  * through a getter, which detects growth by any thread (rule "no view is stale").
  *
  * Invariant 1: the committed size is updated after the buffer has grown and before `reach` returns. So when a thread
- * receives an offset through a lock, an atomic word or a message, its views cover that offset.
+ *              receives an offset through a lock, an atomic word or a message, its views cover that offset.
  */
 import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from './shared-bytes.ts';
 import { raiseWord } from './sync/word-lock.ts';

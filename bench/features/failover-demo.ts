@@ -63,7 +63,7 @@ async function show(group: ServerGroup): Promise<void> {
   client.disconnect();
   console.log(`${progress.acknowledged} writes were acknowledged, the counter is ${counter}`);
   console.log(`the client waited ${(progress.longestPause / 1000).toFixed(1)} s at most`);
-  if (counter < progress.acknowledged) throw new Error('acknowledged writes are lost');
+  if (counter < progress.acknowledged) throw new Error('acknowledged writes were lost');
 }
 
 if (!isInstalled(STOCK.program)) throw new Error('redis-server is not installed');

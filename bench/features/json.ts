@@ -102,14 +102,14 @@ function changes(): void {
     [['JSON.ARRPOP', 'large', '$.messages', '0']],
   );
   section('In a chat of 100 MB', 'µs per command.');
-  report('JSON.NUMINCRBY at scattered places', increment, 20);
+  report('JSON.NUMINCRBY at scattered paths', increment, 20);
   report('JSON.ARRAPPEND', append, 20);
   report('JSON.GET of one message', get, null);
   report('JSON.ARRPOP of the first message', pop, null);
 }
 
-print(`The best of ${ROUNDS} alternating runs, in one thread, without sockets and without a journal.`);
+print(`The best of ${ROUNDS} alternating runs, in one thread, without sockets and without AOF.`);
 wholeDocuments();
 memory();
 changes();
-print('', 'src/features/json/README.md explains the misses.');
+print('', 'src/features/json/README.md explains the missed goals.');

@@ -86,8 +86,8 @@ function vectors(): void {
     for (let n = Number(server.call('DBSIZE')); n < keys; n++) server.call('HSET', `k${n}`, 'v', randomVector());
     const [time, size] = build(server, VECTOR_FIELD);
     const among = `among ${keys.toLocaleString('en')}`;
-    report(`indexing one ${among}, µs`, time, 20);
-    report(`indexing one ${among}, KB`, size, 0.9);
+    report(`indexing per key ${among}, µs`, time, 20);
+    report(`indexing per key ${among}, KB`, size, 0.9);
     report(`KNN 10 ${among}, ms`, queryMs(server, 1e6 / keys, nearest), keys === 20_000 ? 3 : 15);
   }
 }
@@ -99,8 +99,8 @@ function text(): void {
     for (let n = Number(server.call('DBSIZE')); n < keys; n++) server.call('HSET', `k${n}`, 'body', randomText(1000));
     const [time, size] = build(server, 'body TEXT');
     const among = `among ${keys.toLocaleString('en')}`;
-    report(`indexing one ${among}, µs`, time, 100);
-    report(`indexing one ${among}, KB`, size, 1.5);
+    report(`indexing per key ${among}, µs`, time, 100);
+    report(`indexing per key ${among}, KB`, size, 1.5);
     const query = (i: number): Words => ['FT.SEARCH', 'i', `${WORDS[100 + i]} ${WORDS[10]}`];
     report(`two common words ${among}, ms`, queryMs(server, 30, query));
   }
@@ -112,8 +112,8 @@ function tags(): void {
   for (let n = 0; n < 1_000_000; n++)
     server.call('HSET', `k${n}`, 't', `tag${n % 10_000}`, 'n', random.between(0, 1e6));
   const [time, size] = build(server, 't TAG n NUMERIC');
-  report('indexing one, µs', time);
-  report('indexing one, KB', size);
+  report('indexing per key, µs', time);
+  report('indexing per key, KB', size);
   const query = (i: number): Words => ['FT.SEARCH', 'i', `@t:{tag${i}}`, 'SORTBY', 'n'];
   report('a tag with 100 hits, SORTBY, ms', queryMs(server, 1000, query), 0.3);
 }
@@ -133,9 +133,9 @@ async function repeat(clients: readonly RespClient[], words: () => Words): Promi
 async function pauses(): Promise<void> {
   print(
     '',
-    '## GET at a server with one worker, in ms',
+    '## GET latency on a server with one worker, in ms',
     '',
-    'It has 20,000 hashes with a vector and 1 KB of text.',
+    'The server stores 20,000 hashes, each with a vector and 1 KB of text.',
     '',
   );
   print(tableHead(['during', '99th percentile', 'longest', 'goal']));
@@ -176,7 +176,7 @@ async function pauses(): Promise<void> {
 
 print(
   `Queries are the best of ${ROUNDS} rounds.`,
-  'Except in the last table, commands run in one thread with 8 shards, without sockets and without a journal, and CPU time counts.',
+  'Except in the last table, commands run in one thread with 8 shards, without sockets and without AOF, and times are CPU time.',
 );
 for (const part of [vectors, text, tags, pauses]) if ((process.argv[2] ?? part.name) === part.name) await part();
-print('', 'src/features/search/README.md explains the misses.');
+print('', 'src/features/search/README.md explains the missed goals.');

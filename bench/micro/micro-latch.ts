@@ -86,7 +86,7 @@ function alone(): void {
   for (let pass = 0; pass < 3; pass++) {
     const startMs = performance.now();
     for (let n = 0; n < rounds; n++) {
-      if (!latch.tryAcquire()) throw new Error('taken');
+      if (!latch.tryAcquire()) throw new Error('an uncontended latch could not be acquired');
       latch.release();
     }
     const nanos = ((performance.now() - startMs) * 1e6) / rounds;
@@ -118,7 +118,7 @@ async function together(threads: number, latchCount: number, runMs: number): Pro
   const share = (Math.min(...reports.map((report) => report.rounds)) / (rounds / threads)).toFixed(2);
   const sleeps = sum((report) => report.sleeps);
   console.log(
-    `${threads} threads, ${latchCount} latches: ${millions} M/s, found taken ${taken} %, ${sleeps} sleeps, least share ${share} of a fair one`,
+    `${threads} threads, ${latchCount} latches: ${millions} M/s, ${taken} % contended, ${sleeps} sleeps, slowest thread got ${share} of a fair share`,
   );
 }
 

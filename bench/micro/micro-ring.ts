@@ -87,7 +87,7 @@ async function oneWay(bytes: number, publishEach: number, messages: number): Pro
   const ms = performance.now() - startMs;
   const nanos = ((ms * 1e6) / messages).toFixed(0);
   console.log(
-    `${bytes} B, published each ${publishEach}: ${nanos} ns, ${(messages / ms / 1000).toFixed(1)} M/s (full ${full} times)`,
+    `${bytes} B, published every ${publishEach}: ${nanos} ns, ${(messages / ms / 1000).toFixed(1)} M/s (full ${full} times)`,
   );
 }
 

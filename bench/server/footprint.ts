@@ -67,12 +67,12 @@ async function idlePercent(spec: ServerSpec): Promise<number> {
 async function addProgram(): Promise<void> {
   const { peers, skeins } = await publishedServers();
   const all = [...peers, ...skeins];
-  const about = `An empty directory, \`appendonly yes\`. Medians of ${starts} starts, after one that does not count.`;
-  page.add('', '## The program', '', about, '', tableHead(['', ...all.map(({ name }) => name)]));
+  const about = `An empty directory, \`appendonly yes\`. Medians of ${starts} starts, after one warm-up start.`;
+  page.add('', '## The standalone server', '', about, '', tableHead(['', ...all.map(({ name }) => name)]));
   const results = (await inTurns(all, 1 + starts, startOnce)).map((runs) => mediansOf(runs.slice(1)));
   for (const [title, name] of [
-    ['ready after, ms', 'readyMs'],
-    ['CPU until then, ms', 'cpuMs'],
+    ['time until ready, ms', 'readyMs'],
+    ['CPU time until ready, ms', 'cpuMs'],
     ['committed MB, as `ulimit -d` counts them', 'committedMb'],
   ] as const) {
     const figures = results.map((stats) => stats[name]);
@@ -88,19 +88,19 @@ function embed(count: number, compileCache?: string, flags: string[] = []): Embe
 }
 
 function addLibrary(compileCache: string): void {
-  const about = `The first call includes the loading of the package. Medians of ${starts} programs.`;
+  const about = `The first call includes loading the package. Medians of ${starts} processes.`;
   page.add('', '## `createServer()`', '', about, '', tableHead(['', 'Skein']));
   const runs = Array.from({ length: starts }, () => embed(5));
   const cached = Array.from({ length: 1 + starts }, () => embed(1, compileCache)).slice(1);
-  addRow('the first: CPU, ms', [median(runs.map((run) => run.cpuMs[0]))]);
-  addRow('the same with `NODE_COMPILE_CACHE`', [median(cached.map((run) => run.cpuMs[0]))]);
-  addRow('the first: more resident MB', [median(runs.map((run) => run.residentMb[0] - run.beforeMb))]);
-  addRow('a later one: CPU, ms', [median(runs.flatMap((run) => run.cpuMs.slice(1)))]);
+  addRow('first call: CPU, ms', [median(runs.map((run) => run.cpuMs[0]))]);
+  addRow('first call with `NODE_COMPILE_CACHE`', [median(cached.map((run) => run.cpuMs[0]))]);
+  addRow('first call: additional resident MB', [median(runs.map((run) => run.residentMb[0] - run.beforeMb))]);
+  addRow('later calls: CPU, ms', [median(runs.flatMap((run) => run.cpuMs.slice(1)))]);
   const open = execFileSync(process.execPath, [join(import.meta.dirname, 'open-servers.cjs'), library]);
   const { empty, withKey } = JSON.parse(String(open)) as Record<string, { committed: number; resident: number }>;
-  addRow('one of 20, empty: committed MB, with its heap', [empty.committed], 1);
-  addRow('one of 20, with a key: committed MB', [withKey.committed], 1);
-  addRow('one of 20, with a key: resident MB', [withKey.resident], 1);
+  addRow('per empty server (20 open): committed MB, including heap', [empty.committed], 1);
+  addRow('per server with one key (20 open): committed MB', [withKey.committed], 1);
+  addRow('per server with one key (20 open): resident MB', [withKey.resident], 1);
   const { residentMb } = embed(servers, undefined, STEADY_ENGINE);
   for (const count of [Math.ceil(servers / 10), servers])
     addRow(`resident MB after ${count} servers, without V8's optimizers`, [residentMb[count - 1]]);

@@ -245,7 +245,7 @@ async function loadOnce(plan: Plan, { name, command, skeinOptions }: Server, isJ
   const second = await ServerProcess.start(start);
   const loaded = await second.connect();
   const keys = await loaded.call('DBSIZE');
-  if (keys !== plan.keys) throw new Error(`${name} has ${keys} of ${plan.keys} keys after the start`);
+  if (keys !== plan.keys) throw new Error(`${name} has ${keys} of ${plan.keys} keys after the restart`);
   loaded.close();
   const logged = Number(LOADED.exec(second.log())?.[1]);
   const seconds = (second.readyMs - emptyMs) / 1000;
@@ -268,7 +268,7 @@ async function main(): Promise<void> {
       stats(`Snapshot of a sorted set of ${plan.keys} members`, PAUSE_COLUMNS, (server) => pauses(plan, true, server)),
     load: () => stats(`Start with ${plan.keys} keys`, LOAD_COLUMNS, (server) => loads(plan, server)),
   };
-  const about = `${cpus().length} CPUs shared by servers and load; Node ${process.version}; medians of ${plan.rounds} rounds, of ${plan.longRounds} where all keys are loaded anew.`;
+  const about = `${cpus().length} CPUs shared by servers and load; Node ${process.version}; medians of ${plan.rounds} rounds, of ${plan.longRounds} where all keys are reloaded.`;
   console.log(`${about}\n`);
   for (const part of PARTS) if (plan.parts.includes(part)) console.log(await runs[part]());
 }

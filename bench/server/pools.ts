@@ -79,7 +79,7 @@ async function rewrites(hasPool: boolean): Promise<Record<string, number>> {
   await probe.stop();
   await servers.removeAll();
   const p99 = percentile(probe.times, 0.99);
-  return { 'rewrite, s': idle, 'rewrite beside a client, s': served, 'p99 of that client, ms': p99 };
+  return { 'rewrite, s': idle, 'rewrite with an active client, s': served, 'p99 of that client, ms': p99 };
 }
 
 async function checks(): Promise<void> {

@@ -74,15 +74,15 @@ async function restart({ name, process: killed }: RunningServer): Promise<{ seco
 }
 
 const specs = await chooseServers(values, [1, ...SHARD_COUNTS]);
-const page = new ResultPage('restart', 'Journal size and restart time');
+const page = new ResultPage('restart', 'AOF size and restart time');
 const ratio = `× ${specs[0].name}`;
 page.add(
   '',
   SETTINGS_NOTE,
-  `${CONNECTIONS} connections send ${transactions.toLocaleString('en')} transactions, ${TRANSACTIONS_PER_WRITE} at a time. Each has an HSET of ${VALUE.length} bytes, a ZADD and an INCR, on three keys.`,
-  `Then the server is killed. A restart includes the start of the process, and reads from the page cache. Medians of ${rounds} restarts.`,
+  `${CONNECTIONS} connections send ${transactions.toLocaleString('en')} transactions, ${TRANSACTIONS_PER_WRITE} at a time. Each contains an HSET of ${VALUE.length} bytes, a ZADD and an INCR, on three keys.`,
+  `Then the server is killed. The restart time includes process startup, and the files are read from the page cache. Medians of ${rounds} restarts.`,
   '',
-  tableHead(['', 'bytes per transaction', ratio, 'restart, s', ratio, 'CPU of the restart, s', ratio]),
+  tableHead(['', 'bytes per transaction', ratio, 'restart, s', ratio, 'restart CPU, s', ratio]),
 );
 await withServers(specs, {}, async (servers) => {
   const bytes = await inTurns(servers, 1, writeJournal);

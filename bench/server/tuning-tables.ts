@@ -64,7 +64,7 @@ await withServers(await bundleServer(), tmpdir(), async (servers) => {
   const { syncMs, busy } = await machineFacts(servers.directory);
   place(
     'machine',
-    `${conditions()}\nMedians of ${ROUNDS} alternating runs. A sync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,
+    `${conditions()}\nMedians of ${ROUNDS} alternating runs. An fsync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,
   );
   const generator = new LoadGenerator();
   for (const [name, changes, candidates] of TABLES.filter(([name]) => new RegExp(values.only).test(name))) {

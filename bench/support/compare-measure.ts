@@ -42,7 +42,7 @@ export async function measure(
   const { stdout } = await run('redis-benchmark', benchmarkArguments(contender, load, connection));
   const spent = cpuMicros(pid) - before;
   const [header, row] = stdout.trim().split('\n').map(csvFields);
-  if (!row) throw new Error(`redis-benchmark said nothing about ${contender.name}`);
+  if (!row) throw new Error(`redis-benchmark printed no result for ${contender.name}`);
   const field = (name: string) => Number(row[header.indexOf(name)]);
   return {
     perSecond: field('rps'),

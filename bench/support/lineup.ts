@@ -29,7 +29,7 @@ const DURABILITY: Options = {
 
 /** Describes DURABILITY on a result page. */
 export const SETTINGS_NOTE =
-  'All servers have their default settings and `appendonly yes`, without automatic snapshots and rewrites.';
+  'All servers use their default settings and `appendonly yes`, without automatic snapshots and rewrites.';
 
 /** The timeout is long because a server may have to load a large AOF on a slow machine. */
 const START_TIMEOUT_MS = 900_000;

@@ -30,10 +30,10 @@ const WRITES = COMMIT !== null && process.argv.length <= 2;
  * format.
  */
 export function conditions(): string {
-  const code = COMMIT === null ? 'Code that is not committed, so nothing is published' : `Commit ${COMMIT}`;
+  const code = COMMIT === null ? 'Uncommitted code (results are not saved)' : `Commit ${COMMIT}`;
   const day = new Date().toISOString().slice(0, 10);
   const machine = `${availableParallelism()} cores (${cpus()[0].model}, ${type()} ${release().split('.', 2).join('.')})`;
-  return `${code}, ${day}. Node.js ${process.versions.node} on ${machine}, which servers and load share.`;
+  return `${code}, ${day}. Node.js ${process.versions.node} on ${machine}, shared by servers and clients.`;
 }
 
 function keep(path: string, text: string): void {
@@ -80,7 +80,7 @@ export function fillGuide(guide: string, texts: ReadonlyMap<string, string>): vo
   let document = readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
   for (const [name, text] of texts) {
     const place = new RegExp(`(?<=<!-- measured: ${name} -->\n).*?(?=<!-- end -->)`, 's');
-    if (!place.test(document)) throw new Error(`${path} has no place for: ${name}`);
+    if (!place.test(document)) throw new Error(`${path} has no marker <!-- measured: ${name} -->`);
     document = document.replace(place, () => `${text}\n`);
   }
   keep(path, document);

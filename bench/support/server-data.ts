@@ -14,7 +14,7 @@ export async function sendAll(server: ServerProcess, commands: Iterable<Command>
   const batch: Command[] = [];
   const flush = async (): Promise<void> => {
     const error = (await client.pipeline(batch.splice(0))).flat().find((reply) => reply instanceof ReplyError);
-    if (error !== undefined) throw new Error(`the server answered: ${error.message}`);
+    if (error !== undefined) throw new Error(`the server replied with an error: ${error.message}`);
   };
   try {
     for (const command of commands) if (batch.push(command) === pipeline) await flush();

@@ -54,7 +54,7 @@ class SlicedLoad {
     generator.kill('SIGSTOP');
     const ms = performance.now() - beganMs;
     const requests = (await this.callsSoFar()) - callsBefore;
-    if (generator.exitCode !== null) throw new Error(`redis-benchmark has ended against ${contender.name}`);
+    if (generator.exitCode !== null) throw new Error(`redis-benchmark exited early while measuring ${contender.name}`);
     return { requests, ms, cpuMs: cpuMs(contender.process.pid) - cpuBefore };
   }
 

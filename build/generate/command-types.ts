@@ -207,7 +207,7 @@ function docComment(text: string): string {
 function methodType(signature: Signature): string {
   const { spec, fullName } = signature.command;
   const deprecation = spec.replacedBy === undefined ? '' : ` @deprecated Use ${spec.replacedBy}.`;
-  const text = `${fullName.replace('|', ' ').toUpperCase()}: ${spec.summary} Takes ${spec.complexity.replace(/\.$/, '')}.${deprecation}`;
+  const text = `${fullName.replace('|', ' ').toUpperCase()}: ${spec.summary} Complexity: ${spec.complexity.replace(/\.$/, '')}.${deprecation}`;
   const comment = docComment(text.replaceAll('*/', '*\\/'));
   const { exact, general } = overloadsOf(signature);
   // Without NoInfer the compiler infers T from the variable that receives the result, so any annotation compiles.

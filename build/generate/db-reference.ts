@@ -9,9 +9,9 @@ import { alwaysBlocks, optionsType, overloadsOf } from './command-types.ts';
 
 const INTRODUCTION = `# Methods of db
 
-All methods of \`server.db\`, which [Redis as a library](../guide/library.md) explains. This page is generated from the server's table of commands.
+This page lists all methods of \`server.db\` and is generated from the server's command table. For an introduction, see [Redis as a library](../guide/library.md).
 
-\`S\` is \`string\`, and under \`db.buffers\` it is \`Buffer\`. \`db.async\` has the same methods with promises, and \`db.multi()\` collects them.
+The type \`S\` is \`string\`, or \`Buffer\` for the methods of \`db.buffers\`. \`db.async\` provides the same methods returning promises, and \`db.multi()\` queues them for a transaction.
 See also [the other members](#the-database-object) and [the types](#types-of-values).`;
 
 const code = (lines: readonly string[]): string => ['```ts', ...lines, '```'].join('\n');

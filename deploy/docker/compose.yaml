@@ -1,4 +1,4 @@
-# One server. It needs the file `password` beside this one: see docs/guide/deployment.md.
+# Runs a single server. Requires a file named `password` in this directory. See docs/guide/deployment.md.
 name: skein
 services:
   skein:
@@ -11,7 +11,7 @@ services:
     secrets: [password]
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8079:8079"]
     volumes: ["data:/data"]
-    # Compose restarts no unhealthy container, and lets other services wait for a healthy one. So this asks for readiness.
+    # Checks readiness: Compose does not restart unhealthy containers, and other services can wait for a healthy one.
     healthcheck: {test: [CMD, skein, health], retries: 3}
     mem_limit: 1g
     read_only: true

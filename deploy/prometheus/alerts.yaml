@@ -1,4 +1,4 @@
-# Alerts on /metrics of the HTTP port. The name of the scrape job must contain "skein".
+# Alerting rules for the HTTP port's /metrics endpoint. The name of the scrape job must contain "skein".
 groups:
   - name: skein
     rules:

@@ -85,7 +85,7 @@ export const CONTROL_FIELDS: readonly LayoutField[] = [
     name: 'free slots',
     text: 'sum of floor(pages / 16) over the free runs: number of slabs that fit into them',
   },
-  { at: CTL_SURE_PAGES, name: 'sure pages', text: 'some run has at least this length; a shortcut for reserve()' },
+  { at: CTL_SURE_PAGES, name: 'sure pages', text: 'lower bound on the longest set-aside run; used by reserve()' },
   {
     at: CTL_CAPTURE,
     name: 'capture',
@@ -173,7 +173,7 @@ export const PAGE_FIELDS: readonly LayoutField[] = [
   {
     at: PAGE2_BUMP,
     name: 'bump',
-    text: 'slab, in the words of its second page: first granule never handed out',
+    text: 'slab, in the words of its second page: first granule never allocated',
   },
   {
     at: PAGE2_OWNER,

@@ -15,10 +15,10 @@
  *
  * Invariant 1: every page of an arena is in exactly one of: a slab, a live run, a set-aside run.
  * Invariant 2: a slab is in its class's partial list if and only if it has a free block; a slab without live blocks is
- * freed.
+ *              freed.
  * Invariant 3: `live bytes` is the sum of blockBytes() of all live blocks.
  * Invariant 4: after reserve(n) returns true, allocations totalling n bytes succeed (each counts as at least 16 bytes),
- * provided that nothing else is allocated in between. Releases do not affect this guarantee.
+ *              provided that nothing else is allocated in between. Releases do not affect this guarantee.
  * Invariant 5: an operation calls willChange(handle) before it modifies a live block that it did not allocate itself.
  */
 
@@ -88,7 +88,7 @@ export interface ArenaMemory {
  */
 export class ArenaFullError extends Error {
   constructor(bytes: number) {
-    super(`arena: no room for a block of ${bytes} bytes`);
+    super(`arena: out of memory for a block of ${bytes} bytes`);
     this.name = 'ArenaFullError';
   }
 }
@@ -97,7 +97,7 @@ export class ArenaFullError extends Error {
  * Thrown on an attempt to modify an arena while `isReadOnly` is set. It is preallocated, so throwing it captures no
  * stack trace.
  */
-export const READ_ONLY_ARENA = new Error('arena: this thread may only read');
+export const READ_ONLY_ARENA = new Error('arena: write attempted while this thread has read-only access');
 
 const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
@@ -350,7 +350,7 @@ export class Arena {
    */
   allocatePrivate(bytes: number): number {
     this.mustBeWritable();
-    if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: a private block of ${bytes} bytes`);
+    if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: ${bytes} bytes are too few for a private block`);
     const handle = this.findRun(bytes);
     if (handle === 0) return 0;
     this.pinned.pin(handle);
@@ -444,7 +444,7 @@ export class Arena {
   }
 
   endCapture(): void {
-    if (this.ctl[CTL_CAPTURE] <= 0) throw new Error('arena: no capture to end');
+    if (this.ctl[CTL_CAPTURE] <= 0) throw new Error('arena: endCapture called without an active capture');
     this.ctl[CTL_CAPTURE]--;
   }
 

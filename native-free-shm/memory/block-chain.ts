@@ -11,10 +11,10 @@
  *           reusable   │ not needed, not yet reused │ readers need them │ appended │ free
  *
  * Invariant 1: one thread appends at a time, under a lock of the log's owner. Only that thread modifies the chain's
- * control words.
+ *              control words.
  * Invariant 2: a block with bytes at or after `keptFrom()` is neither reused nor overwritten.
  * Invariant 3: bytes are appended with plain stores. The owner then publishes the new head with an atomic store, and
- * readers load the head atomically.
+ *              readers load the head atomically.
  */
 
 import { copyByView, LastView } from '../bytes.ts';

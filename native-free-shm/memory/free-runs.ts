@@ -9,7 +9,7 @@
  *
  * Invariant 1: no run crosses a segment boundary, and `give` leaves no two runs of a list adjacent.
  * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of an allocated run,
- * in a slab, or reserved.
+ *              in a slab, or reserved.
  * Invariant 3: a run in bin b has at least BIN_LOWEST[b] and fewer than BIN_LOWEST[b + 1] pages.
  * Invariant 4: bin runs, bin pages, free pages, free slots and the bitmap are consistent with the lists.
  */

@@ -118,7 +118,7 @@ class Walk {
     let previousKind = KIND_RESERVED;
     while (page < end) {
       const kind = this.word(page, 0) & KIND_MASK;
-      if (kind === previousKind && (kind === KIND_DIRTY || kind === KIND_CLEAN)) fail(page, 'free run touches another');
+      if (kind === previousKind && (kind === KIND_DIRTY || kind === KIND_CLEAN)) fail(page, 'adjacent free runs are not coalesced');
       if (isFree(kind) && !isFree(previousKind)) this.report.freeRuns++;
       previousKind = kind;
       page += this.area(page, kind);
@@ -141,14 +141,14 @@ class Walk {
     const last = page + pages - 1;
     // Most of a pool was never used, so check only the end of a long free run, from which pages are allocated.
     const from = isFree(kind) ? Math.max(page + 1, last - MAX_CHECKED_PAGES) : page + 1;
-    for (let inner = from; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'not inner');
+    for (let inner = from; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'an interior page of a run has a non-zero meta word');
     if (isFree(kind)) {
       if (this.word(last, 0) !== meta) fail(last, 'last page of a free run disagrees with the first');
       this.freeRuns.set(page, pages);
       this.report.freePages += pages;
       return pages;
     }
-    if (pages > 1 && this.word(last, 0) !== 0) fail(last, 'not inner');
+    if (pages > 1 && this.word(last, 0) !== 0) fail(last, 'an interior page of a run has a non-zero meta word');
     if (kind === KIND_TAKEN || !this.isOwn(page)) return pages;
     this.usedPages += pages;
     this.live(page * GRANULES_PER_PAGE, pages * PAGE_BYTES);
@@ -161,11 +161,11 @@ class Walk {
       const word = this.word(page + i, 0);
       if ((word & KIND_MASK) !== KIND_SLAB || ((word >>> SLAB_PAGE_SHIFT) & SLAB_PAGE_MASK) !== i)
         fail(page + i, 'not a page of its slab');
-      if (word >>> SLAB_CLASS_SHIFT !== sizeClass || sizeClass >= CLASS_COUNT) fail(page + i, 'another size class');
+      if (word >>> SLAB_CLASS_SHIFT !== sizeClass || sizeClass >= CLASS_COUNT) fail(page + i, 'wrong size class');
     }
     const step = CLASS_GRANULES[sizeClass];
     const bump = this.word(page, PAGE2_BUMP);
-    if (bump % step !== 0 || bump > step * CLASS_BLOCKS[sizeClass]) fail(page, `bump ${bump}`);
+    if (bump % step !== 0 || bump > step * CLASS_BLOCKS[sizeClass]) fail(page, `invalid bump pointer ${bump}`);
     const free = this.freeBlocks(page, bump, step);
     const live = bump / step - free.size;
     if (live !== this.word(page, PAGE2_LIVE) || live < 1)
@@ -184,7 +184,7 @@ class Walk {
     let link = this.word(page, PAGE_FREE_HEAD);
     while (link !== 0) {
       const granule = link - 1;
-      if (granule % step !== 0 || granule >= bump || free.has(granule)) fail(page, `free block at granule ${granule}`);
+      if (granule % step !== 0 || granule >= bump || free.has(granule)) fail(page, `invalid free block at granule ${granule}`);
       free.add(granule);
       const handle = (page * GRANULES_PER_PAGE + granule) | 0;
       const words = this.segments[handle >>> SEGMENT_SHIFT];
@@ -223,7 +223,7 @@ class Walk {
         previous = page;
       }
       if (runs !== ctl[CTL_BIN_RUNS + bin] || pages !== ctl[CTL_BIN_PAGES + bin]) fail(0, `bin ${bin} miscounted`);
-      if (((ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0)) fail(0, `bit of bin ${bin}`);
+      if (((ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0)) fail(0, `wrong bitmap bit for bin ${bin}`);
     }
     if (allPages !== ctl[CTL_FREE_PAGES]) fail(0, `${allPages} free pages, control has ${ctl[CTL_FREE_PAGES]}`);
     if (slots !== ctl[CTL_FREE_SLOTS]) fail(0, `${slots} free slots, control has ${ctl[CTL_FREE_SLOTS]}`);
@@ -236,7 +236,7 @@ class Walk {
       for (let slab = this.ctl[CTL_PARTIAL + sizeClass]; slab !== 0; slab = this.word(slab, PAGE_NEXT)) {
         if (this.openSlabs.get(slab) !== sizeClass) fail(slab, `not a partial slab of class ${sizeClass}`);
         if (this.word(slab, PAGE_PREV) !== previous) fail(slab, 'broken back link');
-        if (++listed > this.openSlabs.size) fail(slab, 'partial list is a circle');
+        if (++listed > this.openSlabs.size) fail(slab, 'partial list has a cycle');
         previous = slab;
       }
     }

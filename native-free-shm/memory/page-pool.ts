@@ -13,10 +13,10 @@
  * retain less (rule "memory can be refused").
  *
  * Invariant 1: the pool's lock protects the three free lists. It is last in the lock order, and is never held during a
- * system call or a page fault in a segment. Opening a segment takes a separate lock, which directly precedes it in the
- * lock order.
+ *              system call or a page fault in a segment. Opening a segment takes a separate lock, which directly
+ *              precedes it in the lock order.
  * Invariant 2: a page is in exactly one list, or belongs to the caller that took it. `purge` and `prefault` take the
- * pages that they work on, so a page that is in use is never returned to the OS.
+ *              pages that they work on, so a page that is in use is never returned to the OS.
  * Invariant 3: arenas leave half of the open spare pages to the logs, because an append to a log must not fail.
  */
 

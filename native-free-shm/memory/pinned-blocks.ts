@@ -12,11 +12,11 @@
  * latch.
  *
  * Invariant 1: a live run is either referenced by a data structure or an orphan, never both; freeOrphans frees only
- * orphans.
+ *              orphans.
  * Invariant 2: an unpinned orphan is never pinned again, because threads pin only referenced blocks. So a pin count of
- * 0 read under the latch stays 0, and all copying of the block has finished (the count is atomic).
+ *              0 read under the latch stays 0, and all copying of the block has finished (the count is atomic).
  * Invariant 3: a pinned, referenced block is never modified in place; releasing it makes it an orphan instead of
- * freeing it.
+ *              freeing it.
  * Invariant 4: a thread abandons a private block just by unpinning it, because only the pin keeps the block allocated.
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';

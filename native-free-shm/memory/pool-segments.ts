@@ -8,9 +8,9 @@
  *   words     | open segments | open data pages | open spare pages | … | from word 16: the buffer of each segment |
  *
  * Invariant 1: one thread at a time opens segments. The count of open segments is incremented before any page of the
- * new segment enters a free list.
+ *              new segment enters a free list.
  * Invariant 2: before a data segment is opened, spare pages are opened up to a quarter of the data pages, if the pool
- * has that many. So the spare pages are already committed when the OS runs out of memory.
+ *              has that many. So the spare pages are already committed when the OS runs out of memory.
  */
 import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
 import { HEAP_ROOM_BYTES } from '../system-room.ts';

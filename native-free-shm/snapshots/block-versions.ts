@@ -16,7 +16,7 @@
  * one object per thread and shard; everything runs under the shard's latch.
  *
  * Invariant 1: a reader sees the oldest version whose epoch is at least the reader's epoch. If there is none, the block
- * is unchanged.
+ *              is unchanged.
  * Invariant 2: no change waits or fails because of a reader. If memory runs out, readers are aborted, oldest first.
  */
 import type { Arena } from '../memory/arena.ts';

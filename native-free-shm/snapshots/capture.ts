@@ -6,7 +6,7 @@
  *
  * Invariant 1: a block allocated during a capture has no old contents; a sink may ignore its modifications.
  * Invariant 2: a block whose release the sink has deferred keeps its handle and contents until the sink calls
- * Arena.releaseHeld.
+ *              Arena.releaseHeld.
  */
 export interface CaptureSink {
   /** Reports that a block was allocated. */

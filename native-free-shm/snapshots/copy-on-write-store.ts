@@ -12,7 +12,7 @@
  * There is one object per thread and shard; everything runs under the shard's latch.
  *
  * Invariant 1: a block that existed when the snapshot began and has no entry is unmodified, unless the snapshot has
- * failed (`hasGivenUp`).
+ *              failed (`hasGivenUp`).
  * Invariant 2: an entry with a copy or with HELD remains until the snapshot is cleared, even if the handle is reused.
  */
 import { Arena, ArenaFullError, type ArenaMemory, createArenaIn } from '../memory/arena.ts';

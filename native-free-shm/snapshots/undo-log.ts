@@ -19,9 +19,9 @@
  *
  * Invariant 1: between begin and keep or undo, no block that existed at begin is freed, so old handles stay valid.
  * Invariant 2: once a block is FRESH or OLD, none of its lines is copied. So a line copy always has the oldest
- * contents, and is restored last.
+ *              contents, and is restored last.
  * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log, except that it sees
- * releases at keep.
+ *              releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';

@@ -12,13 +12,13 @@
  *     │ └──────────► ASLEEP ──────────────────────────────┘  ring: exchange → 2 returned ASLEEP ⇒ notify
  *
  * Invariant 1: the word stays RUNG until the owner resets it, and the owner polls after every reset. So a poll that
- * begins after ring() sees everything that the ringer published before ring().
+ *              begins after ring() sees everything that the ringer published before ring().
  * Invariant 2: only the owner writes AWAKE and ASLEEP, and it writes ASLEEP only by compare-exchange from AWAKE, so it
- * cannot miss a ring.
+ *              cannot miss a ring.
  * Invariant 3: only the ringer that changes ASLEEP to RUNG pays for the notify (6–12 µs). The notify may arrive after
- * the owner has gone back to sleep, which causes a spurious wake-up and poll.
+ *              the owner has gone back to sleep, which causes a spurious wake-up and poll.
  * Invariant 4: the owner has at most one pending waitAsync. It has no timeout, because waits with a timeout leak
- * platform tasks.
+ *              platform tasks.
  * Invariant 5: a pending waitAsync does not keep the thread alive, so the owner needs another ref'd handle.
  */
 
@@ -78,7 +78,7 @@ export class Doorbell {
    * again in the next event loop iteration.
    */
   listen(poll: () => boolean): void {
-    if (this.listening) throw new Error('this doorbell has a listener');
+    if (this.listening) throw new Error('this doorbell already has a listener');
     this.poll = poll;
     this.listening = true;
     this.pollSoon();

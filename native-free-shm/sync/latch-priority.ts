@@ -15,11 +15,11 @@
  *
  * Invariant 1: a thread has at most one ticket. There are at most 63 threads, so two live tickets never share a slot.
  * Invariant 2: a requesting thread writes its slot and then reads word 1; the thread with priority advances word 1 and
- * then reads the slot. Both are sequentially consistent, so the next thread either sees that it has priority or is
- * woken.
+ *              then reads the slot. Both are sequentially consistent, so the next thread either sees that it has
+ *              priority or is woken.
  * Invariant 3: only the thread with priority marks latches as wanted, and end() unmarks all of them.
  * Invariant 4: the thread with priority holds no latch while it waits. Only threads that read `wanted` before it was
- * set, at most 62, can overtake it.
+ *              set, at most 62, can overtake it.
  *
  * Usage, in the one place where a thread queues its waiting operations:
  *   if (!priority.request()) wait for the doorbell

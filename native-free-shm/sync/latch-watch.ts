@@ -7,9 +7,9 @@
  * of an event loop iteration, when it must hold no latch.
  *
  * Invariant 1: the measured hold time keeps growing only while every check finds the thread holding some latch with an
- * unchanged beat count, which means that its event loop has not run since the first of these checks.
+ *              unchanged beat count, which means that its event loop has not run since the first of these checks.
  * Invariant 2: each check adds at most MAX_STEP_MS, so time during which the process was suspended (SIGSTOP, a sleeping
- * laptop) is not counted.
+ *              laptop) is not counted.
  */
 import type { Heartbeats } from './heartbeats.ts';
 import { type Latch, MAX_THREAD } from './latch.ts';

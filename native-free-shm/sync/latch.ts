@@ -25,24 +25,24 @@
  *   16 * t  the flag of thread t: 0, or a new number for each shared acquisition   that thread
  *
  * Invariant 1: only the holder's release resets a held word to 0, by exchange, so it sees every WAITERS bit set before
- * the release.
+ *              the release.
  * Invariant 2: a waiter joins the waiting set *before* it ensures that WAITERS is set in the held word. The release
- * exchanges the word before it reads the set. So after enqueue() returns false, a later release (or the end of the
- * priority) wakes the thread.
+ *              exchanges the word before it reads the set. So after enqueue() returns false, a later release (or the
+ *              end of the priority) wakes the thread.
  * Invariant 3: WAITERS is never set on a free word.
  * Invariant 4: a thread that sees `wanted` set acquires the latch only if it has priority. Other threads join the
- * waiting set, which is woken when the priority ends.
+ *              waiting set, which is woken when the priority ends.
  * Invariant 5: a bit may stay in the waiting set after its thread has acquired the latch by another path. That causes a
- * spurious wake-up, never a lost one.
+ *              spurious wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
  * Invariant 7: a sharer stores its flag, loads the word, and then verifies that its bit in words 6..7 is set; only the
- * sharer sets that bit. A holder takes the word and then loads the flags of the threads whose bits are set. So at least
- * one of the two sees the other.
+ *              sharer sets that bit. A holder takes the word and then loads the flags of the threads whose bits are
+ *              set. So at least one of the two sees the other.
  * Invariant 8: a waiter joins the waiting set before it loads the flags, and a sharer clears its flag before it loads
- * the set. So a waiter that has seen a flag set is woken.
+ *              the set. So a waiter that has seen a flag set is woken.
  * Invariant 9: overlapping slow sharers cannot starve exclusive acquirers. No sharer enters while the latch is wanted,
- * which suffices for acquirers that can request priority. Any other acquirer that fails because of sharers *closes* the
- * latch to sharing, until such an acquirer succeeds.
+ *              which suffices for acquirers that can request priority. Any other acquirer that fails because of sharers
+ *              *closes* the latch to sharing, until such an acquirer succeeds.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.

@@ -11,10 +11,10 @@
  *   reader   Atomics.load of the version ──► plain reads ──► isUnchanged? ── no ──► discard what was read
  *
  * Invariant 1: `beginChange` and `isUnchanged` are both read-modify-write operations on the version, so one
- * synchronizes with the other. If the reader's operation comes first, all its reads happen before the writes. Otherwise
- * the reader detects the change.
+ *              synchronizes with the other. If the reader's operation comes first, all its reads happen before the
+ *              writes. Otherwise the reader detects the change.
  * Invariant 2: a reader never changes the version's value and no thread waits for a reader, so a reader may be
- * terminated at any point.
+ *              terminated at any point.
  */
 
 /** Begins a seqlock write by making the version in words[index] odd. Call it before the plain writes. */

@@ -13,11 +13,11 @@
  *   holder   take the latch ──► is a flag raised? ── yes ──► wait until it is lowered
  *
  * Invariant 1: both sides first store and then load, with sequential consistency. So at least one of them sees the
- * other.
+ *              other.
  * Invariant 2: a reader that finds the latch held lowers its flag before it retries. So holders have priority, and
- * there is no deadlock.
+ *              there is no deadlock.
  * Invariant 3: a flag is lowered only by its reader, or by a thread that has proof that the reader has terminated.
- * There is no timeout, because a merely slow reader would continue reading memory that is being modified.
+ *              There is no timeout, because a merely slow reader would continue reading memory that is being modified.
  */
 import { spinPause } from './spin-pause.ts';
 

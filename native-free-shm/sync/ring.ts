@@ -129,7 +129,7 @@ export class RingWriter {
    */
   reserve(kind: number, payloadBytes: number): number {
     if (this.sentBytes !== 0) throw new Error('ring: another message is only partly written');
-    if (!(kind >= 0 && kind <= RING_MAX_KIND)) throw new RangeError(`ring: no kind ${kind}`);
+    if (!(kind >= 0 && kind <= RING_MAX_KIND)) throw new RangeError(`ring: invalid kind ${kind}`);
     if (!(payloadBytes >= 0 && payloadBytes <= this.maxWholeBytes)) {
       throw new RangeError(`ring: ${payloadBytes} bytes do not fit into one record`);
     }
@@ -183,8 +183,8 @@ export class RingWriter {
   }
 
   private writeFragments(kind: number, source: Buffer, start: number, total: number): boolean {
-    if (!(kind >= 0 && kind <= RING_MAX_KIND)) throw new RangeError(`ring: no kind ${kind}`);
-    if (total > this.maxMessageBytes) throw new RangeError(`ring: a message of ${total} bytes`);
+    if (!(kind >= 0 && kind <= RING_MAX_KIND)) throw new RangeError(`ring: invalid kind ${kind}`);
+    if (total > this.maxMessageBytes) throw new RangeError(`ring: a message of ${total} bytes is too long`);
     if (this.sentBytes !== 0 && (this.sentTotal !== total || this.sentKind !== kind)) {
       throw new Error('ring: another message is only partly written');
     }
@@ -258,7 +258,7 @@ export class RingReader {
    * `onMessage` must not drain this ring or throw.
    */
   drain(onMessage: OnRingMessage, maxRecords = 0x7fffffff): number {
-    if (this.draining) throw new Error('ring: drained from within, or after a message callback threw');
+    if (this.draining) throw new Error('ring: drain called re-entrantly, or after a message callback threw');
     this.draining = true;
     const { words, mask, buf } = this;
     const batchBytes = this.capacityBytes >> 2;
@@ -276,7 +276,7 @@ export class RingReader {
         tail = (tail + HEADER_BYTES + bytes) | 0;
         continue;
       }
-      if (!(bytes >= 0 && bytes <= this.maxWholeBytes)) throw new Error(`ring: a record of ${bytes} bytes`);
+      if (!(bytes >= 0 && bytes <= this.maxWholeBytes)) throw new Error(`ring: a record of ${bytes} bytes is invalid`);
       const start = at + HEADER_BYTES;
       if (kindWord <= RING_MAX_KIND) onMessage(kindWord, buf, start, start + bytes);
       else this.collect(kindWord, start, start + bytes, onMessage);
@@ -312,12 +312,12 @@ export class RingReader {
     if ((kindWord & FIRST) !== 0) {
       const total = this.words[start >> 2] >>> 0;
       if (this.partial.length !== 0 || total > this.maxMessageBytes)
-        throw new Error(`ring: a message of ${total} bytes`);
+        throw new Error(`ring: a message of ${total} bytes is too long, or starts inside another message`);
       this.partial = Buffer.allocUnsafeSlow(total);
       this.partialBytes = 0;
       start += TOTAL_BYTES;
     }
-    if (this.partialBytes + end - start > this.partial.length) throw new Error('ring: a fragment too many');
+    if (this.partialBytes + end - start > this.partial.length) throw new Error('ring: fragments exceed the message length');
     this.buf.copy(this.partial, this.partialBytes, start, end);
     this.partialBytes += end - start;
     if ((kindWord & LAST) === 0) return;

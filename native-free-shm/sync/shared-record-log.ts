@@ -6,9 +6,9 @@
  *   log     records:  | kind | bytes of name | bytes of body | name | body | padding to 4 |
  *
  * Invariant 1: bytes before the end offset are immutable within a generation. The end offset is stored after the bytes
- * are written.
+ *              are written.
  * Invariant 2: a full log is compacted by rewriting it from the start as the next generation. A thread that sees a new
- * generation replays the log from the start.
+ *              generation replays the log from the start.
  * Invariant 3: after `change` returns, every thread that calls `sync` sees the change.
  */
 

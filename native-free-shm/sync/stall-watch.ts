@@ -3,9 +3,9 @@
  * it adds no cost to the watched threads.
  *
  * Invariant 1: a thread's stall time grows only while every check finds its beat count unchanged. A thread that is not
- * required to beat regularly counts as stalled only while every check finds it holding a latch.
+ *              required to beat regularly counts as stalled only while every check finds it holding a latch.
  * Invariant 2: each check adds at most MAX_STEP_MS. Time in which the watching thread did not run either (SIGSTOP, a
- * paused virtual machine) is no evidence of a stall.
+ *              paused virtual machine) is no evidence of a stall.
  *
  * A thread that is waiting for a CPU core also counts as stalled, because its clients wait just as long. The watching
  * thread mostly sleeps, so it is still scheduled on time: with fifteen busy threads per core, a command that needs a

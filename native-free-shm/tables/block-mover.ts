@@ -7,9 +7,9 @@
  * change arbitrarily between two steps.
  *
  * Invariant 1: a position is never dereferenced. It is a scan cursor, a rank, a count, or a handle that is only
- * compared. So any value is safe in any loop; a stale position only leaves some blocks unmoved.
+ *              compared. So any value is safe in any loop; a stale position only leaves some blocks unmoved.
  * Invariant 2: a move allocates and releases blocks of the same size. So it cannot fail, changes no account, and
- * captures see it like any other change.
+ *              captures see it like any other change.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';

@@ -16,14 +16,14 @@
  * A table is identified by its root handle; all state is in the arena and protected by the shard's latch.
  *
  * Invariant 1: there are mask + 1 + split buckets, with split <= mask, or none (mask 0, page 0) before the first
- * insert. A directory exists if and only if there are more than 1024 buckets.
+ *              insert. A directory exists if and only if there are more than 1024 buckets.
  * Invariant 2: home(hash) = hash & mask if that is >= split, else hash & (2 mask + 1). An entry occurs exactly once, in
- * its home bucket or in that bucket's overflow chain.
+ *              its home bucket or in that bucket's overflow chain.
  * Invariant 3: a slot is free if and only if its tag and its handle are 0. The tag is the top byte of the hash, with 0
- * mapped to 1.
+ *              mapped to 1.
  * Invariant 4: in a chain only the last bucket has free slots, and no overflow bucket is empty.
  * Invariant 5: a split needs no more overflow buckets than the chain already has; a merge that would need another is
- * postponed. So only insert allocates, at most growthBytes(root, n) for n inserts.
+ *              postponed. So only insert allocates, at most growthBytes(root, n) for n inserts.
  */
 
 import { LastView } from '../bytes.ts';
@@ -77,9 +77,9 @@ export const ROOT_FIELDS: readonly LayoutField[] = [
   {
     at: MASK,
     name: 'mask',
-    text: 'n - 1, where n, a power of two, is the number of buckets of the level that is being divided',
+    text: 'n - 1, where n, a power of two, is the number of buckets of the level that is being split',
   },
-  { at: SPLIT, name: 'split', text: 'number of buckets of this level that have been divided' },
+  { at: SPLIT, name: 'split', text: 'number of buckets of this level that have been split' },
   { at: DIRECTORY, name: 'directory', text: 'handle of the directory, or of the only page; 0 before the first insert' },
   { at: DIRECTORY_PAGES, name: 'directory pages', text: 'capacity of the directory in pages, 0 = no directory' },
   { at: FIRST_PAGE_BUCKETS, name: 'first page buckets', text: 'capacity of the first page in buckets, 1 … 1024' },
@@ -477,9 +477,9 @@ export class HashTable {
     const mask = r[at + MASK];
     const split = r[at + SPLIT];
     if ((mask & (mask + 1)) !== 0 || split < 0 || split > mask)
-      throw new Error(`table ${root}: mask ${mask}, split ${split}`);
+      throw new Error(`table ${root}: invalid mask ${mask} or split ${split}`);
     if ((r[at + DIRECTORY_PAGES] !== 0) !== this.buckets(r, at) > PAGE_BUCKETS)
-      throw new Error(`table ${root}: directory`);
+      throw new Error(`table ${root}: the directory does not match the bucket count`);
     let count = 0;
     let overflows = 0;
     for (let bucket = 0; bucket < this.buckets(r, at); bucket++) {

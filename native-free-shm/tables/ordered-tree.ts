@@ -17,15 +17,16 @@
  * next seek in any tree through this object.
  *
  * Invariant 1: there are `height` levels of inner nodes above every leaf. The leaves are doubly linked in order, with 0
- * at both ends. No node is empty; an empty tree has top 0. If the top is an inner node, it has at least two children.
+ *              at both ends. No node is empty; an empty tree has top 0. If the top is an inner node, it has at least
+ *              two children.
  * Invariant 2: slot i of an inner node stores child i, the number of elements in that subtree, and the key and entry of
- * the subtree's first element.
+ *              the subtree's first element.
  * Invariant 3: elements are strictly ascending by (key, tie-break).
  * Invariant 4: a removal merges its leaf (then the parent, and so on) with an adjacent sibling if both together fill at
- * most three quarters of a node. So two adjacent siblings fill more than that, unless nothing has been removed from
- * them.
+ *              most three quarters of a node. So two adjacent siblings fill more than that, unless nothing has been
+ *              removed from them.
  * Invariant 5: only create and insert allocate, at most growthBytes(n, root) for n inserts. Every modification of a
- * block is announced with willChange.
+ *              block is announced with willChange.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -532,7 +533,7 @@ export class OrderedTree extends TreeNodes {
       left = node;
       right = sibling;
     }
-    if (height >= MAX_HEIGHT) throw new Error('tree: too high');
+    if (height >= MAX_HEIGHT) throw new Error('tree: maximum height exceeded');
     const top = arena.allocate(INNER_BYTES);
     i32[top >>> SEGMENT_SHIFT][((top & OFFSET_MASK) << 2) + FILLED] = 0;
     this.putChild(top, 0, left, height);

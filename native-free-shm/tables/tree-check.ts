@@ -46,10 +46,10 @@ class TreeCheck {
     const height = word(HEIGHT);
     const count = top === 0 ? 0 : this.node(top, height);
     if (count !== word(COUNT)) throw new Error(`tree: ${count} elements, root has ${word(COUNT)}`);
-    if (top !== 0 && height > 0 && this.word(top, FILLED) < 2) throw new Error('tree: a top with one child');
-    if (top === 0 && height !== 0) throw new Error('tree: empty, but with a height');
-    if (this.firstLeaf !== word(FIRST_LEAF)) throw new Error('tree: another first leaf');
-    if (this.lastLeaf !== word(LAST_LEAF)) throw new Error('tree: another last leaf');
+    if (top !== 0 && height > 0 && this.word(top, FILLED) < 2) throw new Error('tree: the top inner node has only one child');
+    if (top === 0 && height !== 0) throw new Error('tree: an empty tree has a non-zero height');
+    if (this.firstLeaf !== word(FIRST_LEAF)) throw new Error('tree: the root points to the wrong first leaf');
+    if (this.lastLeaf !== word(LAST_LEAF)) throw new Error('tree: the root points to the wrong last leaf');
     if (this.lastLeaf !== 0 && this.word(this.lastLeaf, NEXT) !== 0)
       throw new Error('tree: the last leaf has a next one');
     if (this.leaves !== word(LEAVES) || this.inners !== word(INNERS)) throw new Error('tree: nodes miscounted');
@@ -83,7 +83,7 @@ class TreeCheck {
     this.leaves++;
     for (let i = 0; i < filled; i++) {
       const key = this.key(leaf, i);
-      if (!(key >= this.lastKey)) throw new Error(`tree: key ${key} behind ${this.lastKey}`);
+      if (!(key >= this.lastKey)) throw new Error(`tree: key ${key} is out of order after ${this.lastKey}`);
       this.lastKey = key;
       this.visit(key, this.entry(leaf, i));
     }
@@ -97,7 +97,7 @@ class TreeCheck {
       const child = this.word(node, CHILDREN + i);
       const entry = height === 1 ? this.entry(child, 0) : this.word(child, FIRSTS);
       if (this.key(child, 0) !== this.key(node, i) || entry !== this.word(node, FIRSTS + i))
-        throw new Error(`tree: node ${node} names another first element of child ${i}`);
+        throw new Error(`tree: node ${node} stores the wrong first element for child ${i}`);
       const below = this.node(child, height - 1);
       if (below !== this.word(node, COUNTS + i)) throw new Error(`tree: node ${node} miscounts child ${i}`);
       count += below;

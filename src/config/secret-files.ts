@@ -22,10 +22,10 @@ export function readSecretFiles(
     if (fileOf === undefined || values.get(name) === '') continue;
     const path = resolve(pathOf('dir'), pathOf(name));
     try {
-      if (values.get(fileOf as SettingName) !== '') throw new Error(`${fileOf} is set, too`);
+      if (values.get(fileOf as SettingName) !== '') throw new Error(`${fileOf} is also set`);
       values.set(fileOf as SettingName, onlyLine(fileText(readFile(path))));
     } catch (error) {
-      errors.push(`'${name} ${path}' cannot be obeyed: ${(error as Error).message}`);
+      errors.push(`'${name} ${path}' cannot be applied: ${(error as Error).message}`);
     }
   }
   return errors;
@@ -34,6 +34,6 @@ export function readSecretFiles(
 function onlyLine(text: string): string {
   const line = text.replace(/\r?\n$/, '');
   if (line === '') throw new Error('the file is empty');
-  if (line.includes('\n')) throw new Error('the file has more than one line');
+  if (line.includes('\n')) throw new Error('the file contains more than one line');
   return line;
 }

@@ -43,7 +43,7 @@ abstract class RulesCodec extends WordsCodec {
     for (let at = 0; at < words.length; at += this.lengthAt(words, at)) {
       if (at + this.lengthAt(words, at) > words.length) return new Refusal(WRONG_COUNT);
       if (words[at] === '' || /\s/.test(words[at]))
-        return new Refusal('a pattern cannot be empty or contain blanks: use ? for a blank');
+        return new Refusal('a pattern cannot be empty or contain whitespace: use ? to match a space');
       const rule = this.ruleAt(words, at);
       if (rule instanceof Refusal) return rule;
       rules.push(rule.join(' '));
@@ -102,7 +102,7 @@ export class MemoryRulesCodec extends RulesCodec {
   override parse(words: string[], context: ParseContext): string | Refusal {
     const text = super.parse(words, context);
     if (text instanceof Refusal || text.split(' ').length <= MAX_MEMORY_RULES * 3) return text;
-    return new Refusal(`there can be ${MAX_MEMORY_RULES} rules`);
+    return new Refusal(`there can be at most ${MAX_MEMORY_RULES} rules`);
   }
 }
 

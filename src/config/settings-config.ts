@@ -155,7 +155,7 @@ export function configSet(
     return changes;
   });
   if (error !== null) return error;
-  if (!fits) return failed(wanted[0].name, 'the texts of all settings together are too long');
+  if (!fits) return failed(wanted[0].name, 'the combined values of all settings are too long');
   return applyAll(store, before, names, context);
 }
 

@@ -11,10 +11,10 @@ export const MEMORY_SETTINGS = [
     'maxmemory-policy',
     EVICTION_POLICIES,
     'noeviction',
-    'Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least often used (lfu), random, or with the earliest expiry (ttl); all keys, or volatile ones, which have an expiry. noeviction = refuse writes that need memory.',
+    'Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least frequently used (lfu), random, or nearest expiry (ttl). allkeys = any key; volatile = only keys with an expiry. noeviction = reject writes that need memory.',
     { implemented: true },
   ),
-  integer('maxmemory-samples', 5, 1, INT_MAX, 'Keys to compare before one is evicted. More = more exact, but slower.', {
+  integer('maxmemory-samples', 5, 1, INT_MAX, 'Number of keys sampled per eviction. Higher = more accurate, but slower.', {
     implemented: true,
   }),
   integer(
@@ -35,18 +35,18 @@ export const MEMORY_SETTINGS = [
   yesNo(
     'lazyfree-lazy-eviction',
     'no',
-    'Free evicted values in the background. Skein always frees big values in steps.',
+    'Free evicted values in the background. Skein always frees large values incrementally.',
   ),
-  yesNo('lazyfree-lazy-expire', 'no', 'Free expired values in the background. Skein always frees big values in steps.'),
+  yesNo('lazyfree-lazy-expire', 'no', 'Free expired values in the background. Skein always frees large values incrementally.'),
   yesNo(
     'lazyfree-lazy-server-del',
     'no',
-    'Free overwritten values in the background. Skein always frees big values in steps.',
+    'Free overwritten values in the background. Skein always frees large values incrementally.',
   ),
-  yesNo('lazyfree-lazy-user-del', 'no', 'DEL works like UNLINK. Skein always frees big values in steps.'),
-  yesNo('lazyfree-lazy-user-flush', 'no', 'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data in steps.'),
+  yesNo('lazyfree-lazy-user-del', 'no', 'DEL works like UNLINK. Skein always frees large values incrementally.'),
+  yesNo('lazyfree-lazy-user-flush', 'no', 'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.'),
   yesNo('activerehashing', 'yes', 'Use idle time to resize the main hash tables.'),
-  yesNo('activedefrag', 'yes', 'Move values out of sparsely used pages, so that these become free.', {
+  yesNo('activedefrag', 'yes', 'Defragment memory by moving values out of sparsely used pages, so that the pages can be freed.', {
     implemented: true,
   }),
   size('active-defrag-ignore-bytes', '16mb', 1, LONG_MAX, 'Fragmentation, in bytes, at which activedefrag starts.', {
@@ -61,7 +61,7 @@ export const MEMORY_SETTINGS = [
     40,
     0,
     1000,
-    'Fragmentation, in percent, at which activedefrag works most.',
+    'Fragmentation, in percent, at which activedefrag uses maximum effort.',
     { implemented: true },
   ),
   integer(
@@ -77,7 +77,7 @@ export const MEMORY_SETTINGS = [
     25,
     1,
     99,
-    "Share of a worker's time for activedefrag at the upper threshold, in percent. It never gets more than about 50.",
+    "Share of a worker's time for activedefrag at the upper threshold, in percent. Effectively capped at about 50.",
     { implemented: true },
   ),
   integer(
@@ -85,7 +85,7 @@ export const MEMORY_SETTINGS = [
     1000,
     1,
     LONG_MAX,
-    'Keys or elements that activedefrag visits while it keeps a shard locked. It never takes more than about 128.',
+    'Maximum number of keys or elements that activedefrag scans while it holds the lock of a shard. Effectively capped at about 128.',
     { implemented: true },
   ),
   yesNo('jemalloc-bg-thread', 'yes', 'Let jemalloc return memory in a background thread. Skein does not use jemalloc.'),
@@ -101,7 +101,7 @@ export const MEMORY_SETTINGS = [
       implemented: true,
     },
   ),
-  size('hash-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a field or value in such a hash, in bytes.', {
+  size('hash-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a field or value in a listpack hash, in bytes.', {
     alias: 'hash-max-ziplist-value',
     unsigned: true,
     implemented: true,
@@ -130,7 +130,7 @@ export const MEMORY_SETTINGS = [
       implemented: true,
     },
   ),
-  size('set-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a member in such a set, in bytes.', {
+  size('set-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a member in a listpack set, in bytes.', {
     unsigned: true,
     implemented: true,
   }),
@@ -142,7 +142,7 @@ export const MEMORY_SETTINGS = [
     'Maximum number of members in a sorted set with the listpack encoding.',
     { alias: 'zset-max-ziplist-entries', unsigned: true, implemented: true },
   ),
-  size('zset-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a member in such a sorted set, in bytes.', {
+  size('zset-max-listpack-value', '64', 0, LONG_MAX, 'Maximum size of a member in a listpack sorted set, in bytes.', {
     alias: 'zset-max-ziplist-value',
     unsigned: true,
     implemented: true,
@@ -170,7 +170,7 @@ export const MEMORY_SETTINGS = [
     100,
     1,
     86400,
-    'Seconds for which XADD remembers an id of an idempotent producer. XCFGSET sets it for one stream.',
+    'Seconds for which XADD remembers a message ID of an idempotent producer. XCFGSET overrides it per stream.',
     { implemented: true },
   ),
   integer(
@@ -178,7 +178,7 @@ export const MEMORY_SETTINGS = [
     100,
     1,
     10000,
-    'Maximum number of remembered ids of each idempotent producer. XCFGSET sets it for one stream.',
+    'Maximum number of message IDs remembered per idempotent producer. XCFGSET overrides it per stream.',
     { implemented: true },
   ),
   integer(

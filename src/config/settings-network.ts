@@ -18,16 +18,16 @@ export const NETWORK_SETTINGS = [
     511,
     0,
     INT_MAX,
-    'Length of the queue of new connections. The kernel has its own limit (net.core.somaxconn).',
+    'Size of the listen backlog (connections waiting to be accepted). The kernel applies its own limit (net.core.somaxconn).',
     { atStart: true, implemented: true },
   ),
-  integer('tcp-keepalive', 300, 0, INT_MAX, 'Seconds of silence before a TCP keepalive probe. 0 = never.', {
+  integer('tcp-keepalive', 300, 0, INT_MAX, 'Idle time in seconds before a TCP keepalive probe. 0 = never.', {
     implemented: true,
   }),
   integer('timeout', 0, 0, INT_MAX, 'Seconds after which an idle client is disconnected. 0 = never.', {
     implemented: true,
   }),
-  text('unixsocket', '', 'Path of a Unix socket to listen on too.', { atStart: true, implemented: true }),
+  text('unixsocket', '', 'Path of a Unix socket to listen on, in addition to TCP.', { atStart: true, implemented: true }),
   custom(
     'unixsocketperm',
     new IntegerCodec({ min: 0n, max: 0o777n, unsigned: true, form: 'octal' }),
@@ -39,7 +39,7 @@ export const NETWORK_SETTINGS = [
     atStart: true,
     implemented: true,
   }),
-  yesNo('protected-mode', 'yes', 'Refuse clients from other hosts while there is no password.', { implemented: true }),
+  yesNo('protected-mode', 'yes', 'Reject connections from other hosts while no password is set.', { implemented: true }),
   integer('maxclients', 10000, 1, 4294967295, 'Maximum number of client connections.', {
     unsigned: true,
     isOnlyChecked: true,
@@ -57,7 +57,7 @@ export const NETWORK_SETTINGS = [
     '1gb',
     1048576,
     LONG_MAX,
-    'Maximum size of unprocessed input. Clients with more are disconnected.',
+    'Maximum size of the unprocessed input of a client. Clients that exceed it are disconnected.',
     { unsigned: true, implemented: true },
   ),
   size('proto-max-bulk-len', '512mb', 1048576, LONG_MAX, 'Maximum size of a command argument and of a string value.', {
@@ -67,7 +67,7 @@ export const NETWORK_SETTINGS = [
     'maxmemory-clients',
     new IntegerCodec({ min: -100n, max: LONG_MAX, form: 'memory or percent' }),
     '0',
-    'Maximum memory for all client connections, in bytes or in percent of maxmemory. Beyond it, the largest are disconnected. 0 = no limit.',
+    'Maximum memory for all client connections, in bytes or in percent of maxmemory. Above the limit, the clients that use the most memory are disconnected. 0 = no limit.',
     { implemented: true },
   ),
   integer('socket-mark-id', 0, 0, 4294967295, 'Mark (SO_MARK) of listening sockets, for packet filters.', {

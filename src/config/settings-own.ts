@@ -19,7 +19,7 @@ export const OWN_SETTINGS = [
     0,
     0,
     60,
-    'The most threads that serve clients. They start when the load needs them. 0 = one per CPU. CONFIG SET changes it while clients go on.',
+    'Maximum number of worker threads that serve clients. Workers start on demand. 0 = one per CPU. CONFIG SET changes it without interrupting clients.',
     { implemented: true, isOnlyChecked: true },
   ),
   integer(
@@ -27,10 +27,10 @@ export const OWN_SETTINGS = [
     1,
     1,
     60,
-    'Workers that run even without load; never more than workers. With connection-routing even, cross-shard ring or cluster-ports, all workers run.',
+    'Number of worker threads that keep running without load, capped by the workers setting. With connection-routing even, cross-shard ring or cluster-ports, all workers run.',
     { implemented: true, isOnlyChecked: true },
   ),
-  integer('worker-idle-time', 30, 1, 86_400, 'Seconds after which a worker that the load does not need ends.', {
+  integer('worker-idle-time', 30, 1, 86_400, 'Seconds after which a worker thread that is no longer needed exits.', {
     implemented: true,
   }),
   integer(
@@ -38,7 +38,7 @@ export const OWN_SETTINGS = [
     0,
     0,
     60,
-    'The most that CONFIG SET workers accepts; never less than workers at the start. 0 = one per CPU, at least 8.',
+    'Highest value that CONFIG SET workers accepts. It is never lower than the value of workers at startup. 0 = one per CPU, at least 8.',
     { atStart: true, implemented: true },
   ),
   integer(
@@ -46,13 +46,13 @@ export const OWN_SETTINGS = [
     0,
     0,
     256,
-    'Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU, at most 16.',
+    'Number of shards into which the keyspace is partitioned. Fixed when the dataset is created. 0 = one per CPU, at most 16.',
     { atStart: true, implemented: true },
   ),
   text(
     'redis-version',
     REDIS_VERSION,
-    'The version that INFO, HELLO and scripts report, for clients that choose their features by it. It changes nothing else.',
+    'The version that INFO, HELLO and scripts report, for clients that enable features based on the version. It has no other effect.',
     {
       check: (value) => (isVersion(value) ? null : 'argument must be three numbers up to 255, such as 8.0.0'),
       atStart: true,
@@ -70,7 +70,7 @@ export const OWN_SETTINGS = [
     'io-backend',
     ['auto', 'uring', 'node'],
     'auto',
-    'How clients are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works.',
+    'I/O backend for client connections. uring = io_uring, which requires Node.js 26 and Linux 6.1; node = Node.js sockets; auto = uring where available.',
     { atStart: true, implemented: true },
   ),
   choice(
@@ -84,17 +84,17 @@ export const OWN_SETTINGS = [
     'connection-routing',
     ['slot', 'even'],
     'slot',
-    'Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there.',
+    'Which worker serves a connection. slot = use only as many workers as the load requires, and move open connections to idle workers and to the worker that owns their keys. even = assign each new connection permanently to the worker with the fewest connections.',
     { implemented: true },
   ),
-  custom('shard-appendfsync', new ShardPoliciesCodec(), '', 'Shards with their own appendfsync policy.', {
+  custom('shard-appendfsync', new ShardPoliciesCodec(), '', 'Overrides the appendfsync policy for individual shards.', {
     implemented: true,
   }),
   choice(
     'dump-dialect',
     ['skein', 'redis-7', 'redis-7.4', 'redis-8', 'valkey-9'],
     'skein',
-    'For which server DUMP and redis-cli --rdb write. What it lacks is left out, also by MIGRATE to it. skein = leave nothing out.',
+    'Target server for the output of DUMP and redis-cli --rdb. Data that the target does not support is omitted, also by MIGRATE to that server. skein = omit nothing.',
     { implemented: true },
   ),
   yesNo(
@@ -107,21 +107,21 @@ export const OWN_SETTINGS = [
     'durability-rule',
     new DurabilityRulesCodec(),
     '',
-    'Durability of some keys: a pattern (as in KEYS) or db:<number>, then none (not in the append-only file), everysec or always. The first match decides. Can be given several times.',
+    'Durability of matching keys: a pattern (as in KEYS) or db:<number>, then none (not written to the AOF), everysec or always. The first matching rule applies. Can be given several times.',
     { implemented: true },
   ),
   custom(
     'memory-rule',
     new MemoryRulesCodec(),
     '',
-    'Memory limit for some keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and a policy as in maxmemory-policy, which is the default. A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times.',
+    'Memory limit for matching keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and an optional eviction policy (default: maxmemory-policy). A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times.',
     { implemented: true },
   ),
   custom(
     'history-rule',
     new HistoryRulesCodec(),
     '',
-    'Keeps the earlier values of some keys, for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then how long, such as 90s, 10m, 1h or 7d. The longest match decides. Can be given several times.',
+    'Retains previous values of matching keys for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then the retention time, such as 90s, 10m, 1h or 7d. If several rules match, the longest retention time applies. Can be given several times.',
     { implemented: true },
   ),
   integer(
@@ -129,7 +129,7 @@ export const OWN_SETTINGS = [
     15,
     0,
     2 ** 31 - 1,
-    'The database that keeps the sessions of CLIENT ONCE; the last one if there are fewer. It must be the same on all nodes.',
+    'The database that stores CLIENT ONCE sessions. If it does not exist, the highest-numbered database is used. It must be the same on all nodes.',
     { atStart: true, implemented: true },
   ),
   integer(
@@ -144,10 +144,10 @@ export const OWN_SETTINGS = [
     'changed-redis-files',
     ['refuse', 'load'],
     'refuse',
-    "What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside.",
+    "What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and move Skein's data aside.",
     { atStart: true, implemented: true },
   ),
-  text('requirepass-file', '', 'File whose only line is the value of requirepass. It is read at the start.', {
+  text('requirepass-file', '', 'File that contains the value of requirepass on a single line. It is read at startup.', {
     fileOf: 'requirepass',
     atStart: true,
     implemented: true,
@@ -155,7 +155,7 @@ export const OWN_SETTINGS = [
   yesNo(
     'skip-unknown-types',
     'no',
-    'Leave out keys of types that Skein does not have (arrays, and those of other modules) when it loads files of Redis or follows a master, and list them in the log. Otherwise the first one stops the start or the replica.',
+    'Skip and log keys of unsupported types (arrays and the types of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication.',
     { implemented: true },
   ),
   size(
@@ -163,7 +163,7 @@ export const OWN_SETTINGS = [
     '0',
     0,
     2 ** 35 - 1,
-    'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb or, if that is less, 30% of maxmemory, and never under 16mb.',
+    'Memory limit for old versions of data that is modified while a snapshot is written. Writes wait while the limit is reached. CLIENT SNAPSHOT may use the same amount again; above that, the oldest snapshot is closed. 0 = 30% of the data, but at least the smaller of 64mb and 30% of maxmemory, and never less than 16mb.',
     { implemented: true },
   ),
 ] as const;

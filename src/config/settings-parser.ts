@@ -266,7 +266,7 @@ class Start {
   #include(word: string, location: string): null {
     // Throw instead of collecting the error: a file that includes itself several times would otherwise take exponential
     // time.
-    if (this.#depth >= MAX_INCLUDE_DEPTH) throw new SettingsError(`${location}: Files include each other too deeply`);
+    if (this.#depth >= MAX_INCLUDE_DEPTH) throw new SettingsError(`${location}: include directives are nested too deeply`);
     const path = fromByteString(word);
     // Resolve the path against `dir` if `dir` was set earlier, because Redis changes its working directory when it
     // reads `dir`.
@@ -286,7 +286,7 @@ class Start {
       const errorText = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
       if (errorText === null) continue;
       const location = this.#locations.get(setting.name)?.at(-1);
-      errors.push(`${location}: '${setting.name}' cannot be obeyed: ${errorText}. Remove it to start without it.`);
+      errors.push(`${location}: '${setting.name}' cannot be applied: ${errorText}. Remove it to start without it.`);
     }
     return errors;
   }
@@ -363,13 +363,13 @@ export const USAGE = `Usage: skein [redis.conf] [--name value ...]   Start a ser
        skein cli [command ...]                 Send commands to a server
        skein check <file or directory> ...     Verify append-only and RDB files
        skein tune [options]                    Find the fastest settings
-       skein health [--live]                   Ask a server whether it is ready
+       skein health [--live]                   Check whether a server is ready
        skein migrate --from | --to <url>       Move data between running servers
        skein export --rdb <file> --for <name>  Write a file for Redis or Valkey
        skein --version | --help
 
 The configuration file has the format of redis.conf. "-" reads it from standard
-input. Each of its settings is an option, too:
+input. Every setting can also be given as an option:
   skein --port 7000 --appendfsync always
   skein /etc/redis/redis.conf --loglevel verbose --workers 4
   skein -p 7000 --maxmemory=1gb

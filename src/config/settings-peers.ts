@@ -7,11 +7,11 @@ import { choice, INT_MAX, integer, LONG_MAX, size, text, yesNo } from './setting
 
 const AT_START = { atStart: true };
 const HIDDEN = { isHidden: true };
-const NO_ARRAYS = 'Skein has no arrays.';
-const NO_RDMA = 'Skein has no RDMA.';
-const PACED = 'Skein decides this by the time that they take.';
-const PREFETCHED = 'Skein takes up to 16.';
-const OWN_SWITCH = 'Skein chooses that moment itself.';
+const NO_ARRAYS = 'Skein does not support arrays.';
+const NO_RDMA = 'Skein does not support RDMA.';
+const PACED = 'Skein limits handshakes by the time they take instead.';
+const PREFETCHED = 'Skein uses its own fixed limit.';
+const OWN_SWITCH = 'Skein decides automatically when to pause.';
 const CLIENT_ADDRESS = { missingFeature: 'separate addresses for clients and nodes (see cluster-announce-hostname)' };
 
 /**
@@ -44,16 +44,16 @@ const IGNORED = [
     0,
     0,
     LONG_MAX,
-    'Damaged bytes at the end of an append-only file that a start may cut off. Skein leaves that to `skein check`.',
+    'Maximum number of corrupt bytes to truncate from the end of an AOF at startup. With Skein, use `skein check`.',
   ),
   yesNo('dual-channel-replication-enabled', 'no', 'Send the snapshot to a replica on a second connection.'),
-  size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica keeps while it loads a snapshot.'),
-  integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Milliseconds for CLUSTER FAILOVER. Skein takes 5000.'),
+  size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica buffers during a full sync.'),
+  integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Timeout of CLUSTER FAILOVER in ms. Skein uses 5000.'),
   choice(
     'cluster-config-save-behavior',
     ['sync', 'best-effort'],
     'sync',
-    'Whether a node may go on without having saved nodes.conf.',
+    'Whether a node may continue if it could not save nodes.conf.',
   ),
   integer('cluster-compatibility-sample-ratio', 0, 0, 100, 'Percentage of commands checked for keys of several slots.'),
   size(
@@ -61,7 +61,7 @@ const IGNORED = [
     '1mb',
     0,
     LONG_MAX,
-    `Unsent changes at which a migration of slots pauses writes. ${OWN_SWITCH}`,
+    `Replication lag in bytes at which a slot migration pauses writes. ${OWN_SWITCH}`,
   ),
   size(
     'slot-migration-max-failover-repl-bytes',
@@ -75,20 +75,20 @@ const IGNORED = [
     10_000,
     0,
     LONG_MAX,
-    'Milliseconds after which the source of a migration takes writes again. Skein does when none can be lost.',
+    'Milliseconds after which the source of a migration resumes writes. Skein resumes them once no write can be lost.',
   ),
   // Redis and Valkey also hide the following settings, but CONFIG REWRITE writes them if they were changed.
   integer('cluster-ping-interval', 0, 0, LONG_MAX, 'Milliseconds between pings on the bus.', HIDDEN),
-  integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of the nodes that a ping tells about.', HIDDEN),
+  integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of nodes gossiped about in each ping.', HIDDEN),
   integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', HIDDEN),
-  integer('cluster-slot-migration-sync-buffer-drain-timeout', 60_000, 0, LONG_MAX, 'Time to catch up.', HIDDEN),
+  integer('cluster-slot-migration-sync-buffer-drain-timeout', 60_000, 0, LONG_MAX, 'Timeout for draining the sync buffer.', HIDDEN),
   yesNo('lazyexpire-nested-arbitrary-keys', 'yes', 'Let SCAN in a transaction delete expired keys.', HIDDEN),
   yesNo('repl-rdb-channel', 'yes', "Redis's name for dual-channel-replication-enabled.", HIDDEN),
-  yesNo('io-threads-always-active', 'no', 'Use I/O threads also without load.', HIDDEN),
-  integer('min-io-threads-avoid-copy-reply', 7, 0, INT_MAX, 'I/O threads from which no reply is copied.', HIDDEN),
-  integer('min-string-size-avoid-copy-reply', 16_384, 0, INT_MAX, 'Bytes from which no reply is copied.', HIDDEN),
-  integer('min-string-size-avoid-copy-reply-threaded', 65_536, 0, INT_MAX, 'The same with I/O threads.', HIDDEN),
-  text('debug-context', '', 'A text for crash reports.', HIDDEN),
+  yesNo('io-threads-always-active', 'no', 'Keep I/O threads active without load.', HIDDEN),
+  integer('min-io-threads-avoid-copy-reply', 7, 0, INT_MAX, 'Minimum I/O threads for zero-copy replies.', HIDDEN),
+  integer('min-string-size-avoid-copy-reply', 16_384, 0, INT_MAX, 'Minimum string size for zero-copy replies.', HIDDEN),
+  integer('min-string-size-avoid-copy-reply-threaded', 65_536, 0, INT_MAX, 'Minimum string size for zero-copy replies with I/O threads.', HIDDEN),
+  text('debug-context', '', 'Text to include in crash reports.', HIDDEN),
 ] as const;
 
 /** Settings that accept only their default, because ignoring another value would harm clients or data. */
@@ -97,21 +97,21 @@ const REFUSED = [
     atStart: true,
     missingFeature: 'databases other than 0 in cluster mode',
   }),
-  text('cluster-announce-client-ipv4', '', 'Address that clients with IPv4 get for this node.', CLIENT_ADDRESS),
-  text('cluster-announce-client-ipv6', '', 'Address that clients with IPv6 get for this node.', CLIENT_ADDRESS),
-  integer('cluster-announce-client-port', 0, 0, 65535, 'Port that clients get for this node.', CLIENT_ADDRESS),
-  integer('cluster-announce-client-tls-port', 0, 0, 65535, 'TLS port that clients get for this node.', CLIENT_ADDRESS),
-  integer('cluster-blacklist-ttl', 60, 0, LONG_MAX, 'Seconds for which a forgotten node cannot return.', {
+  text('cluster-announce-client-ipv4', '', 'IPv4 address of this node that is announced to clients.', CLIENT_ADDRESS),
+  text('cluster-announce-client-ipv6', '', 'IPv6 address of this node that is announced to clients.', CLIENT_ADDRESS),
+  integer('cluster-announce-client-port', 0, 0, 65535, 'Port announced to clients.', CLIENT_ADDRESS),
+  integer('cluster-announce-client-tls-port', 0, 0, 65535, 'TLS port announced to clients.', CLIENT_ADDRESS),
+  integer('cluster-blacklist-ttl', 60, 0, LONG_MAX, 'Seconds for which a forgotten node cannot rejoin.', {
     missingFeature: 'configurable ban time for forgotten nodes',
   }),
-  text('hash-seed', '', 'Seed with which a cursor of SCAN is valid on several servers.', {
+  text('hash-seed', '', 'Hash seed that makes SCAN cursors valid across servers.', {
     atStart: true,
     missingFeature: 'cursors that are valid on other servers',
   }),
-  yesNo('import-mode', 'no', 'Expire and evict no keys while a tool imports data.', {
+  yesNo('import-mode', 'no', 'Do not expire or evict keys while a tool imports data.', {
     missingFeature: 'import mode',
   }),
-  integer('rdma-port', 0, 0, 65535, 'Port for clients with RDMA. 0 = none.', { missingFeature: 'RDMA' }),
+  integer('rdma-port', 0, 0, 65535, 'Port for RDMA clients. 0 = none.', { missingFeature: 'RDMA' }),
 ] as const;
 
 export const PEER_SETTINGS = [...IGNORED, ...REFUSED] as const;

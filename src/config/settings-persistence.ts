@@ -39,7 +39,7 @@ export const PERSISTENCE_SETTINGS = [
     'rdb-version-check',
     ['strict', 'relaxed'],
     'relaxed',
-    'What happens to snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict refuses them.',
+    'How to handle snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict rejects them.',
     { implemented: true },
   ),
   yesNo('rdb-save-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a snapshot.'),
@@ -74,10 +74,10 @@ export const PERSISTENCE_SETTINGS = [
     'sanitize-dump-payload',
     ['no', 'yes', 'clients'],
     'no',
-    'Check values in snapshots and in RESTORE completely. Skein always does.',
+    'Fully validate values in snapshots and RESTORE payloads. Skein always does.',
   ),
-  yesNo('stop-writes-on-bgsave-error', 'yes', 'Refuse writes after a failed snapshot.', { implemented: true }),
-  yesNo('appendonly', 'no', 'Keep an append-only file (journal) of all writes.', {
+  yesNo('stop-writes-on-bgsave-error', 'yes', 'Reject writes after a failed snapshot.', { implemented: true }),
+  yesNo('appendonly', 'no', 'Log all writes to an append-only file (AOF).', {
     defaultWithoutFile: 'yes',
     notWhileLoading: true,
     implemented: true,
@@ -124,12 +124,12 @@ export const PERSISTENCE_SETTINGS = [
   yesNo('aof-timestamp-enabled', 'no', 'Write timestamps to the append-only file, for point-in-time recovery.', {
     missingFeature: 'timestamps in append-only files',
   }),
-  yesNo('aof-disable-auto-gc', 'no', 'Keep append-only files that are not needed any more (for tests).'),
+  yesNo('aof-disable-auto-gc', 'no', 'Keep append-only files that are no longer needed (for tests).'),
   choice(
     'propagation-error-behavior',
     ['ignore', 'panic', 'panic-on-replicas'],
     'ignore',
-    'If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors.',
+    'What to do if a command from the master or from a Redis AOF fails. panic = terminate the server. ignore = log the error; see replica-ignore-apply-errors.',
     { implemented: true },
   ),
 ] as const;

@@ -29,13 +29,13 @@ export const PROCESS_SETTINGS = [
   yesNo(
     'daemonize',
     'no',
-    'Run in the background, unless `supervised` applies. Without logfile there is no log then.',
+    'Run in the background, unless `supervised` applies. The log is then discarded unless logfile is set.',
     {
       implemented: true,
       atStart: true,
     },
   ),
-  choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'no', 'Tell the init system when the server is ready.', {
+  choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'no', 'Notify the init system when the server is ready.', {
     atStart: true,
     implemented: true,
   }),
@@ -48,7 +48,7 @@ export const PROCESS_SETTINGS = [
   text(
     'availability-zone',
     '',
-    'Where this server runs. INFO, HELLO, and CLUSTER SLOTS and SHARDS show it, so that clients can read from a replica nearby.',
+    'Availability zone of this server. INFO, HELLO, and CLUSTER SLOTS and SHARDS report it, so that clients can read from a nearby replica.',
     // `opensSockets` is set because the acceptor publishes the zone together with the node addresses.
     {
       opensSockets: true,
@@ -59,7 +59,7 @@ export const PROCESS_SETTINGS = [
   yesNo('crash-log-enabled', 'yes', 'Log a report when the server crashes.', { implemented: true }),
   yesNo('crash-memcheck-enabled', 'yes', 'Test the memory when the server crashes.'),
   yesNo('use-exit-on-panic', 'no', 'Exit instead of abort on a panic (for tests).', { isHidden: true }),
-  yesNo('always-show-logo', 'no', 'Print the logo to log files too.', { atStart: true }),
+  yesNo('always-show-logo', 'no', 'Also print the logo to log files.', { atStart: true }),
   yesNo('set-proc-title', 'yes', 'Show the state of the server in the process title.', { atStart: true }),
   text('proc-title-template', '{title} {listen-addr} {server-mode}', 'Template for the process title.', {
     mayBeEmpty: true,
@@ -86,12 +86,12 @@ export const PROCESS_SETTINGS = [
     atStart: true,
   }),
   text('bgsave-cpulist', '', 'CPUs for background snapshots.', { alias: 'bgsave_cpulist', atStart: true }),
-  text('ignore-warnings', '', 'Warnings that do not stop the start.', { mayBeEmpty: true }),
+  text('ignore-warnings', '', 'Warnings that should not abort startup.', { mayBeEmpty: true }),
   text('locale-collate', '', 'Locale for SORT ALPHA. Skein compares bytes, so it accepts only C, C.UTF-8 and POSIX.', {
     mayBeEmpty: true,
     check: (locale) => (/^(|C|POSIX|C\.UTF-?8)$/i.test(locale) ? null : 'this version has no collation by locale'),
   }),
-  integer('hz', 10, 0, INT_MAX, 'Background tasks, such as expiry, run this often per second (1..500).', {
+  integer('hz', 10, 0, INT_MAX, 'How many times per second background tasks such as expiry run (1..500).', {
     clamp: [1, 500],
     implemented: true,
   }),
@@ -106,7 +106,7 @@ export const PROCESS_SETTINGS = [
     'rename-command',
     new RenamesCodec(),
     '',
-    'Renames a command for clients and scripts. "" disables it. Files keep the original names.',
+    'Renames a command for clients and scripts. "" disables it. The AOF always uses the original names.',
     { atStart: true, fileOnly: true, keepsLines: true, implemented: true },
   ),
   custom(
@@ -121,7 +121,7 @@ export const PROCESS_SETTINGS = [
       implemented: true,
     },
   ),
-  text('aclfile', '', 'File with ACL users, in place of lines with `user`.', {
+  text('aclfile', '', 'File that defines the ACL users, instead of `user` directives.', {
     atStart: true,
     mayBeEmpty: true,
     implemented: true,
@@ -158,14 +158,14 @@ export const PROCESS_SETTINGS = [
     10000,
     -1,
     LONG_MAX,
-    'Microseconds after which a command goes to SLOWLOG. -1 = never.',
+    'Execution time in microseconds at which a command is recorded in SLOWLOG. -1 = never.',
     { alias: 'commandlog-execution-slower-than', implemented: true },
   ),
   integer('slowlog-max-len', 128, 0, LONG_MAX, 'Maximum number of entries in SLOWLOG.', {
     alias: 'commandlog-slow-execution-max-len',
     implemented: true,
   }),
-  integer('slowlog-entry-max-argc', 32, 2, INT_MAX, 'Arguments that an entry of SLOWLOG or COMMANDLOG shows.', {
+  integer('slowlog-entry-max-argc', 32, 2, INT_MAX, 'Maximum arguments in a SLOWLOG or COMMANDLOG entry.', {
     implemented: true,
   }),
   integer(
@@ -173,7 +173,7 @@ export const PROCESS_SETTINGS = [
     128,
     1,
     LONG_MAX,
-    'Bytes that such an entry shows of each argument. A whole entry has at most 6 KiB.',
+    'Maximum number of bytes per argument in a SLOWLOG or COMMANDLOG entry. A whole entry is limited to 6 KiB.',
     {
       implemented: true,
     },
@@ -184,7 +184,7 @@ export const PROCESS_SETTINGS = [
       1 << 20,
       -1,
       LONG_MAX,
-      `Bytes from which on a ${what} goes to COMMANDLOG. -1 = never.`,
+      `Size in bytes at which a ${what} is recorded in COMMANDLOG. -1 = never.`,
       { implemented: true },
     ),
     integer(

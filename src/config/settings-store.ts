@@ -82,7 +82,7 @@ export class SettingsStore {
       if (parsed instanceof Refusal) throw new Error(`${name}: ${parsed.reason}`);
       changes.set(setting.name, parsed);
     }
-    if (!store.#write(changes)) throw new Error('the texts of the settings do not fit into their shared memory');
+    if (!store.#write(changes)) throw new Error('the values of the settings do not fit into their shared memory');
     return memory;
   }
 
@@ -182,7 +182,7 @@ export class SettingsStore {
 
   /** Like `tryChange`, for changes that must succeed. Throws if the string values would exceed their size limit. */
   change(decide: () => ReadonlyMap<SettingName, SettingValue> | null): void {
-    if (!this.tryChange(decide)) throw new Error('the texts of all settings together are too long');
+    if (!this.tryChange(decide)) throw new Error('the combined values of all settings are too long');
   }
 
   /** Advances the epoch without changing a value, so that all threads call their listeners. */

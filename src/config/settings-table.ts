@@ -60,7 +60,7 @@ export function addSettings(title: string, settings: readonly Setting<SettingNam
   themes.set(title, [...earlier, ...settings]);
   for (const setting of settings) {
     for (const name of setting.alias === undefined ? [setting.name] : [setting.name, setting.alias]) {
-      if (byName.has(name)) throw new Error(`two settings are called ${name}`);
+      if (byName.has(name)) throw new Error(`two settings are named ${name}`);
       byName.set(name, setting);
     }
     const next = setting.listedBefore === undefined ? undefined : byName.get(setting.listedBefore);

@@ -4,36 +4,36 @@ import { choice, INT_MAX, integer, text, yesNo } from './setting.ts';
 const FILE = { namesFile: true, implemented: true } as const;
 
 export const TLS_SETTINGS = [
-  integer('tls-port', 0, 0, 65535, 'TCP port for TLS, beside `port` or instead of it. 0 = none.', {
+  integer('tls-port', 0, 0, 65535, 'TCP port for TLS, in addition to `port` or instead of it. 0 = none.', {
     implemented: true,
     opensSockets: true,
   }),
-  text('tls-cert-file', '', 'Certificate of the server (PEM), followed by those between it and its authority.', FILE),
+  text('tls-cert-file', '', 'Server certificate (PEM), followed by any intermediate certificates.', FILE),
   text('tls-key-file', '', 'Private key of the server (PEM).', FILE),
   text('tls-key-file-pass', '', 'Passphrase of tls-key-file.', { isSecret: true, implemented: true }),
-  text('tls-client-cert-file', '', 'Certificate for outgoing connections. Without it, they use tls-cert-file.', FILE),
+  text('tls-client-cert-file', '', 'Certificate for outgoing connections. If not set, tls-cert-file is used.', FILE),
   text('tls-client-key-file', '', 'Private key for outgoing connections.', FILE),
   text('tls-client-key-file-pass', '', 'Passphrase of tls-client-key-file.', { isSecret: true, implemented: true }),
-  text('tls-dh-params-file', '', 'Diffie-Hellman parameters (PEM). Without it, the TLS library chooses them.', FILE),
-  text('tls-ca-cert-file', '', 'File with the certificates of the authorities that clients may have.', FILE),
+  text('tls-dh-params-file', '', 'Diffie-Hellman parameters (PEM). If not set, the TLS library chooses them.', FILE),
+  text('tls-ca-cert-file', '', 'File with the certificates of the trusted certificate authorities (CAs).', FILE),
   text(
     'tls-ca-cert-dir',
     '',
-    'Directory with the certificates of such authorities, under the names that `openssl rehash` gives them.',
+    'Directory with the certificates of the trusted CAs, with the file names that `openssl rehash` creates.',
     FILE,
   ),
   choice(
     'tls-auth-clients',
     ['no', 'yes', 'optional'],
     'yes',
-    'Whether TLS clients need a certificate. optional = one is checked if the client has it.',
+    'Whether TLS clients need a certificate. optional = a certificate is verified if the client presents one.',
     { implemented: true },
   ),
   choice(
     'tls-auth-clients-user',
     ['CN', 'URI', 'off'],
     'off',
-    "Log a client in as the user that its certificate names: by its common name, or by a URI among its alternative names. Without such a user it is the default user's.",
+    "Authenticate a client as the ACL user named by its certificate: CN = the common name, URI = a URI among the subject alternative names. If no such user exists, the client starts as the default user.",
     { implemented: true },
   ),
   integer(
@@ -41,11 +41,11 @@ export const TLS_SETTINGS = [
     0,
     0,
     INT_MAX,
-    'Seconds between checks whether the files of certificates and keys have changed. New connections then use the new ones. 0 = never.',
+    'Seconds between checks whether the certificate and key files have changed. New connections then use the updated files. 0 = never.',
     { implemented: true },
   ),
   yesNo('tls-cluster', 'no', 'Use TLS for all links to other nodes, and for MIGRATE.', { implemented: true }),
-  text('tls-protocols', '', 'Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two.', {
+  text('tls-protocols', '', 'Allowed versions: any of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = TLSv1.2 and TLSv1.3.', {
     implemented: true,
   }),
   text('tls-ciphers', '', 'Ciphers for TLS 1.2 and older, in OpenSSL notation.', { implemented: true }),
@@ -61,7 +61,7 @@ export const TLS_SETTINGS = [
     20480,
     0,
     INT_MAX,
-    'Number of sessions that Redis keeps for clients without session tickets. Skein resumes sessions by tickets, which it need not keep.',
+    'Number of sessions that Redis keeps for clients without session tickets. Skein resumes sessions with tickets, which need no server-side cache.',
   ),
   integer('tls-session-cache-timeout', 300, 0, INT_MAX, 'Seconds for which a client can resume a TLS session.', {
     implemented: true,

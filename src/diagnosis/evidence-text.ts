@@ -21,12 +21,12 @@ export function keyText({ key, cpu, net }: KeyShare): string {
     .slice(0, MAX_KEY_BYTES)
     .replace(/[^ -~]|["\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
   const name = `"${escaped}"${key.length > MAX_KEY_BYTES ? '...' : ''}`;
-  return `${name} had ${percent(cpu)} of the command time and ${percent(net)} of the traffic`;
+  return `${name} had ${percent(cpu)} of the command time and ${percent(net)} of the network traffic`;
 }
 
 function keysText({ keys }: Evidence): string {
   if (keys === null) return 'not tracked';
-  return keys.length > 0 && keys[0].net >= MIN_KEY_SHARE ? keyText(keys[0]) : 'none stands out';
+  return keys.length > 0 && keys[0].net >= MIN_KEY_SHARE ? keyText(keys[0]) : 'no hot key';
 }
 
 /** Returns one line of measurements per resource, so that an operator can judge a borderline diagnosis. */
@@ -37,14 +37,14 @@ export function evidenceLines(seen: Evidence): string[] {
     ...Object.values(seen.notReady).map((text) => `Not ready: ${text}`),
     `Clients: ${integer(seen.clients)} connected, ${integer(seen.commands / seen.seconds)} commands/s, ` +
       `${seen.pipeline.toFixed(1)} per socket read.`,
-    `Workers: ${seen.busyWorkers.toFixed(1)} of ${seen.maxWorkers} busy, the busiest ${percent(seen.busiestWorker)}.`,
+    `Workers: ${seen.busyWorkers.toFixed(1)} of ${seen.maxWorkers} busy, the busiest at ${percent(seen.busiestWorker)} utilization.`,
     `Cores: ${seen.serverCores.toFixed(1)} used by the server, ${seen.freeCores.toFixed(1)} free.`,
     `Shards: the busiest of ${seen.shards} had ${percent(seen.hottestShare)} of the command time, ` +
       `and was busy ${percent(seen.hottestBusy)} of the time.`,
-    `Latches: ${seen.commandsPerHold.toFixed(1)} commands per hold. ` +
-      `Time lost to them: workers ${percent(seen.spinning)}, clients ${percent(seen.parked)}.`,
+    `Shard locks: ${seen.commandsPerHold.toFixed(1)} commands per acquisition. ` +
+      `Time spent waiting for them: workers ${percent(seen.spinning)}, clients ${percent(seen.parked)}.`,
     `Keys: ${keysText(seen)}.`,
-    `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker` : 'none'}.`,
+    `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker's time` : 'none'}.`,
     `Disk waits: ${waits.map(([cause, share]) => `${cause} ${percent(share)}`).join(', ') || 'none'}.`,
     `Memory: ${integer(seen.evictedKeys)} keys evicted, ${integer(seen.oomErrors)} OOM errors.`,
   ];

@@ -78,8 +78,8 @@ const HOT_WRITES = 0.25;
  */
 const HOT_KEY = { larger: 0.5, smaller: 0.05 };
 
-const PIPELINES = 'Send pipelines: they share the system calls, which cost more than the commands.';
-const FASTER_DISK = 'Put the data on a faster disk, or stop other programs that use this one.';
+const PIPELINES = 'Use pipelining: pipelined commands share system calls, which cost more than the commands.';
+const FASTER_DISK = 'Move the data to a faster disk, or stop other programs that use the same disk.';
 
 /**
  * The diagnosis for a server that replies BUSY. It is a constant, because such a server also rejects INFO and cannot be
@@ -88,7 +88,7 @@ const FASTER_DISK = 'Put the data on a faster disk, or stop other programs that 
 export const BUSY_SCRIPT: Diagnosis = {
   kind: 'slow-command',
   headline: HEADLINES['slow-command'],
-  reason: 'A script has run for longer than busy-reply-threshold, so commands get BUSY.',
+  reason: 'A script has run for longer than busy-reply-threshold, so commands fail with BUSY.',
   nextStep: 'Stop the script with SCRIPT KILL or FUNCTION KILL.',
   evidence: [],
 };
@@ -102,10 +102,10 @@ const timeShare = (share: number) => `${percent(Math.min(1, share))} of the time
 function outage({ notReady, isPaused }: Evidence): Limit | null {
   const diskError = notReady['disk-full'] ?? notReady['disk-failed'] ?? notReady['save-failed'];
   if (diskError !== undefined)
-    return { kind: 'disk', reason: diskError, nextStep: 'Free space or repair the disk. The log has the error.' };
+    return { kind: 'disk', reason: diskError, nextStep: 'Free space on the disk, or repair it. See the server log.' };
   if ('busy-script' in notReady) return BUSY_SCRIPT;
   if (!isPaused) return null;
-  return { kind: 'clients', reason: 'Clients are paused.', nextStep: 'Wait for the timeout, or send CLIENT UNPAUSE.' };
+  return { kind: 'clients', reason: 'Clients are paused by CLIENT PAUSE.', nextStep: 'Wait for the timeout, or send CLIENT UNPAUSE.' };
 }
 
 function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit | null {
@@ -121,7 +121,7 @@ function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit |
   return {
     kind: 'memory',
     reason: `${integer(throttledWrites)} writes waited because a snapshot had reached its memory limit.`,
-    nextStep: 'Raise snapshot-memory, or save when there are fewer writes.',
+    nextStep: 'Raise snapshot-memory, or take snapshots at times with fewer writes.',
   };
 }
 
@@ -139,11 +139,11 @@ function disk(seen: Evidence, generatorBusy: number): Limit | null {
       kind: 'disk',
       reason: `Clients waited for the disk ${timeShare(share)} (disk_wait_${cause} in INFO).`,
       nextStep: ['always', 'consensus_log'].includes(cause)
-        ? 'Send more writes at the same time, by pipelines or more clients: they share a sync. Or use a faster disk.'
+        ? 'Use pipelining or more clients, because concurrent writes share an fsync. Or use a faster disk.'
         : FASTER_DISK,
     };
   if (fsync < SATURATED) return null;
-  return { kind: 'disk', reason: `Syncs of the journal took ${timeShare(fsync)}.`, nextStep: FASTER_DISK };
+  return { kind: 'disk', reason: `AOF fsyncs took ${timeShare(fsync)}.`, nextStep: FASTER_DISK };
 }
 
 function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence): Limit | null {
@@ -171,7 +171,7 @@ function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence)
  */
 function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   if (stuck === undefined) return null;
-  return { kind: 'slow-command', reason: stuck, nextStep: 'Read the log, and SLOWLOG GET once the command has ended.' };
+  return { kind: 'slow-command', reason: stuck, nextStep: 'Check the log, and run SLOWLOG GET once the command has finished.' };
 }
 
 function hotSpot(seen: Evidence): Limit | null {
@@ -190,8 +190,8 @@ function hotSpot(seen: Evidence): Limit | null {
   if (!standsOut)
     return {
       kind: 'hot-shard',
-      reason: `Workers lost ${percent(seen.spinning)} of their time to shard latches, and clients ${percent(seen.parked)}.`,
-      nextStep: 'Use more shards, and give the keys of one command the same hash tag.',
+      reason: `Waiting for shard locks took ${percent(seen.spinning)} of the workers' time and ${percent(seen.parked)} of the clients' time.`,
+      nextStep: 'Use more shards, and give the keys of a multi-key command the same hash tag.',
     };
   const reason =
     `Shard ${seen.hottestShard} had ${percent(hottestShare)} of the command time, and was busy ` +
@@ -233,8 +233,8 @@ function idle({ commands, seconds, busiestWorker, notReady }: Evidence): Limit |
     reason: `The server ran fewer than ${IDLE_RATE} commands per second. Rejected and relayed commands do not count.`,
     nextStep:
       Object.keys(notReady).length > 0
-        ? 'The server is not ready, so it may reject commands. Resolve the cause that INFO health names.'
-        : 'Look again under load. If this node relays or redirects commands, watch the node that runs them.',
+        ? 'The server is not ready, so it may reject commands. Resolve the cause that INFO health reports.'
+        : 'Measure again under load. If this node relays or redirects commands, measure the node that runs them.',
   };
 }
 
@@ -245,17 +245,17 @@ function cores(seen: Evidence): Limit | null {
   if (isStarved || (serverCores < SATURATED && freeCores < FULL_MACHINE_CORES))
     return {
       kind: 'cores',
-      reason: `The server competed for the CPU, and got ${serverCores.toFixed(1)} cores.`,
+      reason: `The server competed with other processes for the CPU, and received only ${serverCores.toFixed(1)} cores.`,
       nextStep: "Stop other programs on this machine, raise the container's CPU limit, or add cores.",
     };
   // A connection is served by a single worker, so more cores cannot help a single client.
   if (seen.clients === 1 || !hasBusyWorker) return null;
   const hasFreeCore = freeCores >= FREE_CORE;
   if (hasFreeCore && busyWorkers < BUSY_WORKER * seen.maxWorkers) return null;
-  const more = hasFreeCore ? 'Raise the setting workers to use more cores.' : 'Give the server more cores.';
+  const more = hasFreeCore ? 'Raise the "workers" setting to use more cores.' : 'Give the server more cores.';
   return {
     kind: 'cores',
-    reason: hasFreeCore ? 'All workers were busy.' : 'No core was free for more work.',
+    reason: hasFreeCore ? 'All workers were busy.' : 'No idle CPU core was available for another worker.',
     nextStep: hasPipelines(seen) ? more : `${PIPELINES} ${more}`,
   };
 }
@@ -266,10 +266,10 @@ function clients(seen: Evidence): Limit {
     reason:
       seen.busiestWorker >= BUSY_WORKER
         ? `One worker was busy ${timeShare(seen.busiestWorker)}, but the load was not spread over more workers.`
-        : 'Nothing in the server was saturated: it waited for the clients or the network.',
+        : 'No server resource was saturated: the server was waiting for the clients or the network.',
     nextStep: hasPipelines(seen)
-      ? 'Use more connections: one worker serves each.'
-      : 'Use pipelines, or more connections.',
+      ? 'Use more connections, because each connection is served by a single worker.'
+      : 'Use pipelining, or more connections.',
   };
 }
 

@@ -26,7 +26,7 @@ const WEIGHT_BYTES = 4 * 2 ** 20;
 const MAX_PROMPT_STEPS = 10_000;
 
 /** Thrown by `exit` to unwind the stack. */
-const ENDED = new ServerEndedError('the server has ended');
+const ENDED = new ServerEndedError('the server is closed');
 
 interface Waiting extends Timer {
   /** The server uptime at which the timer is due. */
@@ -188,7 +188,7 @@ export class EmbeddedHost implements Host {
   readonly bufferBytes = (): number => 0;
   readonly collectBuffers = (): void => {};
 
-  readonly kill = (signal: string): never => this.exit(1, `The server was ended by ${signal}`);
+  readonly kill = (signal: string): never => this.exit(1, `The server was terminated by ${signal}`);
 
   readonly atExit = (free: () => unknown): void => {
     this.frees.push(free);

@@ -257,7 +257,7 @@ export class EmbeddedServer implements SkeinServer {
 
   private get running(): WorkerThread {
     if (this.embeddedHost.hasEnded) throw serverClosed();
-    if (this.runner.isInTransaction) throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used in transaction()');
+    if (this.runner.isInTransaction) throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used inside transaction()');
     return this.worker!;
   }
 
@@ -291,7 +291,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'This is no snapshot of a server');
+    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
     await putKeys(() => this.running, snapshot);
   }
 

@@ -77,7 +77,7 @@ export function skeinError(code: ErrorCode, message: string, options?: ErrorOpti
 
 /** Returns a new error with the code SKEIN_SERVER_CLOSED. */
 export function serverClosed(): Error {
-  return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+  return skeinError('SKEIN_SERVER_CLOSED', 'The server is closed');
 }
 
 /**
@@ -95,7 +95,7 @@ export function replyError(text: string): CodedError {
 export function noPortError(): CodedError {
   return skeinError(
     'SKEIN_INVALID_STATE',
-    'The server has no URL, because it has no port. Use server.db or server.connect()',
+    'The server has no URL because it does not listen on a port. Use server.db or server.connect()',
   );
 }
 

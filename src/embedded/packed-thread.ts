@@ -70,7 +70,7 @@ export function newPool<Task, Result>(name: string, options: PoolOptions): Threa
     if (waiting.length === 0) options.onIdleError?.(error);
     fail(error);
   });
-  thread.on('exit', (code) => fail(new Error(`the thread has ended with code ${code}`)));
+  thread.on('exit', (code) => fail(new Error(`the thread exited with code ${code}`)));
   thread.on('message', ({ outcome, value }: { outcome: 'resolve' | 'reject'; value: Result }) => {
     waiting.shift()?.[outcome](value);
     if (waiting.length === 0) thread.unref();

@@ -50,7 +50,7 @@ export class RedisMemoryServer {
    * @throws `SKEIN_INVALID_STATE` if the server has already been started, and any error of `createServer()`.
    */
   async start(): Promise<boolean> {
-    if (this.running !== null) throw skeinError('SKEIN_INVALID_STATE', 'The server has been started already');
+    if (this.running !== null) throw skeinError('SKEIN_INVALID_STATE', 'The server has already been started');
     this.running = this.run();
     this.instance = await this.running;
     return true;

@@ -131,7 +131,7 @@ export class ProgramClock implements ServerClock {
 
   async advance(ms: number): Promise<void> {
     if (!(ms >= 0 && this.now() + ms <= MAX_TIME_MS))
-      throw skeinError('SKEIN_OUT_OF_RANGE', `Time cannot advance by ${ms} ms`);
+      throw skeinError('SKEIN_OUT_OF_RANGE', `Cannot advance the clock by ${ms} ms`);
     await this.change(true, () => {
       if (this.frozenMs === null) this.offsetMs += Math.ceil(ms);
       else this.frozenMs += Math.ceil(ms);
@@ -169,5 +169,5 @@ export class ProgramClock implements ServerClock {
 function checkedTime(time: number | Date): number {
   const timeMs = time?.valueOf();
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= MAX_TIME_MS) return Math.floor(timeMs);
-  throw skeinError('SKEIN_OUT_OF_RANGE', `The clock takes a Date or Unix time in ms from 1970 on, not ${String(time)}`);
+  throw skeinError('SKEIN_OUT_OF_RANGE', `Expected a Date or Unix time in ms, not before 1970: ${String(time)}`);
 }

@@ -78,7 +78,7 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
       if (given === options) locations.set(setting.name, [`option ${name}`]);
     }
   for (const [name, value] of inherited) {
-    if (!values.has(name)) throw skeinError('SKEIN_INVALID_OPTION', `This version lacks the owner's setting ${name}`);
+    if (!values.has(name)) throw skeinError('SKEIN_INVALID_OPTION', `The previous owner's setting ${name} is not supported`);
     values.set(name, value);
     locations.set(name, [`option ${name}`]);
   }
@@ -93,7 +93,7 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
   if (values.get('appendonly') === 1 && !THREADS_SHARE_FILES) throw skeinError('SKEIN_UNSUPPORTED_RUNTIME', NO_JOURNAL);
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !locations.has('dir'))
-    throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save need the setting dir');
+    throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save require the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>
     implemented === true || !locations.has(name) || values.get(name) === defaultValue;
   const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);

@@ -60,6 +60,6 @@ export function warnIfUnwatched(server: SkeinServer): void {
     },
   });
   closed.catch(({ message, code }: CodedError) => {
-    if (!isWatched) process.emitWarning(`A Skein server has ended: ${message}`, { code });
+    if (!isWatched) process.emitWarning(`A Skein server has failed: ${message}`, { code });
   });
 }

@@ -29,7 +29,7 @@ import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
  */
 export const STACK_MB = 32;
 
-const HAS_ENDED = skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+const HAS_ENDED = skeinError('SKEIN_SERVER_CLOSED', 'The server is closed');
 
 type Started = Extract<FromThread, { kind: 'started' }>;
 
@@ -79,7 +79,7 @@ class ThreadServer implements SkeinServer {
   private lastCall = 0;
   private hasEnded = false;
   /** The error with which `closed` rejects when the thread exits, or null after an orderly close. */
-  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the server has ended');
+  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The server thread exited unexpectedly');
 
   constructor(thread: Worker, log: (line: string) => void, time: SharedClock) {
     this.thread = thread;
@@ -106,7 +106,7 @@ class ThreadServer implements SkeinServer {
       }
     });
     thread.on('error', (error) => {
-      this.failure = skeinError('SKEIN_SERVER_FAILED', `The thread of the server has failed: ${error}`, {
+      this.failure = skeinError('SKEIN_SERVER_FAILED', `The server thread failed: ${error}`, {
         cause: error,
       });
     });
@@ -183,7 +183,7 @@ class ThreadServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'This is no snapshot of a server');
+    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
     const { bytes, layout, records } = snapshot;
     await this.call({ kind: 'restore', kept: { bytes, layout, records } });
   }

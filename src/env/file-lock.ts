@@ -202,7 +202,7 @@ class Claims implements FileLock {
       // if that succeeds, the problem is specific to sockets.
       fs.writeFileSync(draft, '');
       fs.rmSync(draft, { force: true });
-      throw new LockError(`${this.directory} cannot be locked, because no Unix socket can be made there`);
+      throw new LockError(`${this.directory} cannot be locked, because a Unix socket cannot be created in it`);
     }
     try {
       // Let all users connect: the next owner may be another user, who must be able to detect that this claim is stale.
@@ -276,5 +276,5 @@ function probe(paths: string[]): Int32Array {
   thread.on('error', () => {}).unref();
   if (Atomics.wait(dead, paths.length, 0, PROBE_TIMEOUT_MS) !== 'timed-out') return dead;
   void thread.terminate();
-  throw new LockError(`The thread that tests the lock ${paths[0]} does not answer`);
+  throw new LockError(`Timed out while checking whether the lock ${paths[0]} is still held`);
 }

@@ -310,7 +310,7 @@ function firstParts(parts: Uint8Array[]): Uint8Array[] {
 export function writeAllParts(files: Files, fd: number, parts: Uint8Array[], position: number): void {
   while (parts.length > 0) {
     let written = files.writePartsAt(fd, firstParts(parts), position);
-    if (written <= 0) throw new Error('the system accepted no byte of a write');
+    if (written <= 0) throw new Error('the write system call wrote 0 bytes');
     position += written;
     let done = 0;
     while (done < parts.length && written >= parts[done].length) written -= parts[done++].length;

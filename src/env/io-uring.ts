@@ -102,8 +102,8 @@ export class IoUring {
   /** Throws NoUringError. */
   constructor() {
     const functions = libc();
-    if (functions === null) throw new NoUringError('it needs Linux, and node:ffi of Node.js 26');
-    if (process.arch !== 'x64' && process.arch !== 'arm64') throw new NoUringError('it needs x86-64 or arm64');
+    if (functions === null) throw new NoUringError('it requires Linux and Node.js 26 (node:ffi)');
+    if (process.arch !== 'x64' && process.arch !== 'arm64') throw new NoUringError('it requires x86-64 or arm64');
     this.libc = functions;
     this.system = functions.systemCalls();
     const params = new Uint32Array(new ArrayBuffer(128));
@@ -111,7 +111,7 @@ export class IoUring {
     params[PARAMS.flags] = SETUP_FLAGS;
     this.fd = this.system.call(SYSTEM_CALL.setup, SUBMISSIONS, this.addressOf(params), 0n, 0);
     if (this.fd < 0)
-      throw new NoUringError('the kernel is older than 6.1, or it or a seccomp profile forbids io_uring');
+      throw new NoUringError('the kernel is older than 6.1, or io_uring is disabled by the kernel or a seccomp profile');
     const word = (param: number): number => params[param] >> 2;
     this.at = {
       sqHead: word(PARAMS.sqHead),
@@ -152,7 +152,7 @@ export class IoUring {
     argument.set(words);
     const result = this.system.call(SYSTEM_CALL.register, this.fd, BigInt(what), this.addressOf(argument), 1);
     // Reading `argument` after the call keeps it from being garbage collected during the call.
-    if (result < 0 || argument[0] !== words[0]) this.fail('the kernel refuses to set it up (see ulimit -l)');
+    if (result < 0 || argument[0] !== words[0]) this.fail('io_uring_register failed (check the locked memory limit, ulimit -l)');
   }
 
   private fail(reason: string): never {
@@ -255,7 +255,7 @@ export class IoUring {
     this.rings[this.at.sqTail] = this.sqTail;
     system.enter(SYSTEM_CALL.enter, fd, this.queued, completions, ENTER_GETEVENTS, 0n, 0);
     for (let failures = 0; this.queued !== 0; failures++) {
-      if (failures === MAX_FAILED_ENTERS) throw new Error('the kernel takes no operations of io_uring');
+      if (failures === MAX_FAILED_ENTERS) throw new Error('io_uring_enter repeatedly failed to submit operations');
       system.enter(SYSTEM_CALL.enter, fd, this.queued, 0, ENTER_GETEVENTS, 0n, 0);
     }
   }

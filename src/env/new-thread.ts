@@ -86,7 +86,7 @@ export function newPool<Task, Result>(
       if (end !== null) throw end.reason;
       return pool.run(task).catch((error) => Promise.reject(end?.reason ?? error));
     },
-    close: () => close(new Error('the pool of threads is closed')),
+    close: () => close(new Error('the thread pool is closed')),
   };
 }
 

@@ -73,7 +73,7 @@ export function startWithNotifySocket(command: readonly string[], env: Environme
 export function sendToManager(lines: string, env: Environment): string | null {
   if (!env['NOTIFY_SOCKET']) return 'NOTIFY_SOCKET not found';
   if (!env[DESCRIPTOR])
-    return `${env['NOTIFY_SOCKET']} cannot be opened. That takes perl or python3, and Node.js 22.15 or later`;
+    return `${env['NOTIFY_SOCKET']} cannot be opened. This requires perl or python3, and Node.js 22.15 or later`;
   try {
     writeSync(Number(env[DESCRIPTOR]), lines);
     return null;

@@ -3,7 +3,7 @@
  * needed. Only ssl-context.ts and ssl-connection.ts call these functions, and they own the returned pointers.
  *
  * Invariant 1: `staging` is the only JavaScript memory that OpenSSL accesses. So there is no pointer arithmetic, and a
- * wrong offset causes an exception rather than memory corruption.
+ *              wrong offset causes an exception rather than memory corruption.
  * Invariant 2: this thread's OpenSSL error queue, which node:crypto shares, is cleared after every failed call.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../native-free-shm/bytes.ts';
@@ -156,11 +156,11 @@ export class OpenSsl {
   withBio<T>(content: Buffer, use: (bio: bigint) => T): T {
     const { call, staging } = this;
     const bio = call.BIO_new(call.BIO_s_mem());
-    this.check(bio !== 0n, 'a buffer');
+    this.check(bio !== 0n, 'cannot allocate a buffer');
     try {
       for (let at = 0; at < content.length; at += STAGING_BYTES) {
         const bytes = content.copy(staging, 0, at);
-        this.check(call.BIO_write(bio, this.stagingAddress, bytes) === bytes, 'a buffer');
+        this.check(call.BIO_write(bio, this.stagingAddress, bytes) === bytes, 'cannot allocate a buffer');
       }
       return use(bio);
     } finally {
@@ -191,7 +191,7 @@ export class OpenSsl {
     const { call, staging } = this;
     const code = call.ERR_peek_error();
     call.ERR_clear_error();
-    if (code === 0) return 'OpenSSL names no reason';
+    if (code === 0) return 'OpenSSL reported no reason';
     call.ERR_error_string_n(BigInt(code >>> 0), this.stagingAddress, BigInt(STAGING_BYTES));
     return staging.toString('latin1', 0, staging.indexOf(0));
   }
@@ -214,7 +214,7 @@ export function openSsl(): OpenSsl | string {
 
 function load(): OpenSsl | string {
   const functions = libc();
-  if (functions === null) return 'it needs Linux, and node:ffi of Node.js 26';
+  if (functions === null) return 'it requires Linux and Node.js 26 (node:ffi)';
   try {
     const library = new OpenSsl(functions);
     const version = library.call.OPENSSL_version_major();

@@ -6,10 +6,10 @@
  *   records ◄── output BIO ◄── encrypt ◄────────────────── plaintext
  *
  * Invariant 1: exactly one SslConnection owns an SSL. After `free` or `handOver` it has no pointer, and its methods
- * report failure.
+ *              report failure.
  * Invariant 2: the input BIO contains at most STAGING_BYTES, because `feed` accepts nothing until it is empty.
  * Invariant 3: each `encrypt` drains the output BIO. After the other methods that produce output, the caller must drain
- * it with `takeOutput`.
+ *              it with `takeOutput`.
  */
 import { type OpenSsl, STAGING_BYTES, transfer } from './openssl.ts';
 import type { SslContext } from './ssl-context.ts';
@@ -149,7 +149,7 @@ export class SslConnection {
    */
   encrypt(buf: Buffer, start: number, end: number, into: Buffer, at: number): number {
     const bytes = end - start;
-    if (bytes <= 0 || bytes > RECORD_BYTES) throw new RangeError(`${bytes} bytes are no record`);
+    if (bytes <= 0 || bytes > RECORD_BYTES) throw new RangeError(`invalid TLS record length ${bytes}`);
     if (!this.isOpen) return SSL_RESULT.failed;
     const { ways } = this.library;
     this.library.copyIn(buf, start, bytes);
@@ -207,7 +207,7 @@ export class SslConnection {
    * Throws if the connection is already freed or handed over.
    */
   handOver(): SslInTransit {
-    if (!this.isOpen) throw new Error('a TLS connection is handed over after its end');
+    if (!this.isOpen) throw new Error('cannot hand over a TLS connection that is already closed');
     const transit = new BigUint64Array(new SharedArrayBuffer(BigUint64Array.BYTES_PER_ELEMENT));
     Atomics.store(transit, 0, this.disown());
     return transit;

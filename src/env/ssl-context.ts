@@ -77,7 +77,7 @@ export class SslContext {
     const { call } = library;
     call.ERR_clear_error();
     this.context = call.SSL_CTX_new(call.TLS_server_method());
-    library.check(this.context !== 0n, 'a context');
+    library.check(this.context !== 0n, 'cannot create an SSL context');
     try {
       // Set the ciphers first, because the list may set the security level against which keys are checked.
       this.setCiphers(options.ciphers);
@@ -97,7 +97,7 @@ export class SslContext {
 
   /** Returns a new SSL, which the caller owns, or 0n if there is no memory. It is meant for SslConnection. */
   newSsl(): bigint {
-    if (this.context === 0n) throw new Error('an SSL context is used after its end');
+    if (this.context === 0n) throw new Error('an SSL context is used after it was freed');
     return this.library.call.SSL_new(this.context);
   }
 
@@ -121,8 +121,8 @@ export class SslContext {
 
   private setProtocol({ minVersion, maxVersion, secureOptions, honorCipherOrder }: SslContextOptions): void {
     const { library } = this;
-    library.check(this.control(CONTROL.minVersion, VERSIONS[minVersion]) === 1, 'the lowest version');
-    library.check(this.control(CONTROL.maxVersion, VERSIONS[maxVersion]) === 1, 'the highest version');
+    library.check(this.control(CONTROL.minVersion, VERSIONS[minVersion]) === 1, 'the minimum TLS version');
+    library.check(this.control(CONTROL.maxVersion, VERSIONS[maxVersion]) === 1, 'the maximum TLS version');
     const order = honorCipherOrder ? constants.SSL_OP_CIPHER_SERVER_PREFERENCE : 0;
     library.call.SSL_CTX_set_options(this.context, BigInt(secureOptions) | BigInt(order) | NO_CERTIFICATE_COMPRESSION);
     // Without auto-retry, SSL_read returns after each record that has no application data, so that such records can be
@@ -138,7 +138,7 @@ export class SslContext {
     const trust = (one: bigint): number => call.X509_STORE_add_cert(store, one);
     for (const text of ca)
       library.withBio(Buffer.from(text), (bio) => {
-        while (this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, trust, 'an authority'));
+        while (this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, trust, 'a CA certificate'));
       });
     const required = rejectUnauthorized ? VERIFY_FAIL_WITHOUT_CERTIFICATE : 0;
     call.SSL_CTX_set_verify(context, requestCert ? VERIFY_PEER | required : 0, 0n);
@@ -152,7 +152,7 @@ export class SslContext {
       this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, use, 'the certificate');
       // The argument 1 makes the context take its own reference (SSL_CTX_add1_chain_cert).
       const add = (one: bigint): number => this.control(CONTROL.addToChain, 1, one);
-      while (this.useNext(bio, call.PEM_read_bio_X509, call.X509_free, add, 'the chain of the certificate'));
+      while (this.useNext(bio, call.PEM_read_bio_X509, call.X509_free, add, 'the certificate chain'));
     });
     const unlocked = createPrivateKey({ key, passphrase }).export({ type: 'pkcs8', format: 'pem' });
     library.withBio(Buffer.from(unlocked), (bio) => {
@@ -182,7 +182,7 @@ export class SslContext {
     const name = Buffer.from(sessionIdContext);
     library.check(call.SSL_CTX_set_session_id_context(context, library.stage(name), name.length) === 1, 'the sessions');
     const keys = library.stage(ticketKeys);
-    library.check(this.control(CONTROL.ticketKeys, ticketKeys.length, keys) === 1, 'the keys of tickets');
+    library.check(this.control(CONTROL.ticketKeys, ticketKeys.length, keys) === 1, 'the session ticket keys');
   }
 
   /**

@@ -14,6 +14,6 @@ export function startOver(path: string, args: readonly string[], env: NodeJS.Pro
     accessSync(path, constants.X_OK);
     process.execve!(path, args, env);
   } catch (error) {
-    process.stderr.write(`Skein goes on without starting over: ${(error as Error).message}\n`);
+    process.stderr.write(`Skein could not re-execute itself and continues without its startup tuning: ${(error as Error).message}\n`);
   }
 }

@@ -9,8 +9,8 @@
  *
  * Invariant 1: only the first `count` elements of `starts` and `ends` are valid.
  * Invariant 2: frameStart >= 0 only if buf[frameStart, frameEnd) is exactly this command as a canonical RESP multibulk
- * frame, which may be copied verbatim (journal, replicas). It is -1 for inline commands, frames with line ends other
- * than CR LF, and renamed commands (rename-command).
+ *              frame, which may be copied verbatim (journal, replicas). It is -1 for inline commands, frames with line
+ *              ends other than CR LF, and renamed commands (rename-command).
  */
 import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { newArray, newPooledBuffer } from '../../native-free-shm/system-room.ts';

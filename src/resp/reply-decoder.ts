@@ -144,14 +144,14 @@ export class ReplyDecoder {
     const { buf, start } = this.input;
     this.checkSize(to - start);
     if (buf.length < to + 2) return undefined;
-    if (buf[to] !== CR || buf[to + 1] !== LF) throw protocolError('a string is longer than it says');
+    if (buf[to] !== CR || buf[to + 1] !== LF) throw protocolError('a string is longer than its declared length');
     const text = buf.toString(this.encoding, kind === 'verbatim' ? from + VERBATIM_PREFIX : from, to);
     return this.finish(to + 2, { kind, text, items: NO_ITEMS });
   }
 
   private beginAggregate(kind: ReplyKind, count: number, isAttribute: boolean): Reply | null {
     if (count === 0) return isAttribute ? null : { kind, text: '', items: NO_ITEMS };
-    if (this.open.length === MAX_DEPTH) throw protocolError(`a reply has more than ${MAX_DEPTH} levels`);
+    if (this.open.length === MAX_DEPTH) throw protocolError(`a reply is nested more than ${MAX_DEPTH} levels`);
     this.open.push({ kind, items: isAttribute ? null : [], missing: kind === 'map' ? 2 * count : count });
     return null;
   }

@@ -16,7 +16,7 @@
  *
  * Invariant 1: bytes below `floor` belong to the callers of `takeOver` and are never overwritten.
  * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: `buf` is replaced, but bytes keep their
- * offsets.
+ *              offsets.
  */
 
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';

@@ -10,7 +10,7 @@
  *           ^0                     ^done  ^scanned  offsets from the frame's first byte
  *
  * Invariant 1: between two reads, the state consists only of relative offsets. So the caller may move the frame to
- * another buffer, and pass the new position of its first byte.
+ *              another buffer, and pass the new position of its first byte.
  * Invariant 2: no byte is scanned twice, even if a frame arrives in many small chunks.
  * Invariant 3: the result does not depend on the chunk boundaries.
  */

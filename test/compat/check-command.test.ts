@@ -87,7 +87,7 @@ describeWith(['redis-server'], 'skein check', () => {
     const torn = fileBytes(path);
     const { status, text } = check([manifestOf(directory)]);
     expect(text).toContain(`${path}\n`);
-    expect(text).toMatch(/NOT VALID: byte \d+: \d+ bytes are a torn write\n {2}--fix cuts it to \d+ bytes/);
+    expect(text).toMatch(/NOT VALID: byte \d+: \d+ bytes are a torn write\n {2}--fix truncates it to \d+ bytes/);
     expect(status).toBe(1);
     expect(check(['--fix', manifestOf(directory)], 'n\n').status).toBe(1);
     expect(fileBytes(path)).toBe(torn);

@@ -1,4 +1,4 @@
-# What the three runners of Redis's suites share. They read this file in the project's directory.
+# Code shared by the three runners of Redis's suites. They source this file from the project root.
 #
 # The suites are those of Redis 7.0.15. They are fetched once from Debian 12's source package, into the user's cache directory. On another
 # system, unpack Redis's source and name its directory with REDIS_SOURCE.
@@ -19,7 +19,7 @@ fetch_source() {
   sed 's/^Types: deb$/Types: deb-src/' "$list" >"$apt/parts/source.sources"
   (cd "$apt" && apt-get "${options[@]}" update && apt-get "${options[@]}" source --download-only redis)
   tar -xzf "$apt"/redis_*.orig.tar.gz -C "$apt/redis" --strip-components=1
-  # The last step is a rename, so that a runner beside this one never sees half a copy.
+  # The last step is an atomic rename, so that a concurrent runner never sees a partial copy.
   mv "$apt/redis" "$cache/redis.$$"
   mv -T "$cache/redis.$$" "$redis_source" 2>/dev/null || rm -r "$cache/redis.$$"
 }
@@ -34,7 +34,7 @@ copy_suite() { # copy_suite OPTIONAL-EDITS...
   for tool in redis-cli redis-benchmark redis-check-aof redis-check-rdb; do ln -sf "$(command -v "$tool")" "$work/src/"; done
 }
 
-# The suite signals the process that it has started, so `exec`. With setpriv no server outlives a suite that was killed.
+# Writes a wrapper script. It uses `exec`, because the suite signals the process that it started. setpriv kills the server if the suite is killed.
 program() { # program NAME COMMAND
   printf '#!/bin/sh\nexec %s %s\n' "$(command -v setpriv >/dev/null && echo setpriv --pdeathsig KILL)" "$2" >"$work/src/$1"
   chmod +x "$work/src/$1"
@@ -50,14 +50,14 @@ report() {
 for tool in tclsh redis-server redis-cli; do
   command -v "$tool" >/dev/null || stop "Redis's suites need $tool. On Debian: apt-get install tcl tcl-tls redis-server"
 done
-# This is the node that came with the packages, not whichever the machine has.
+# Use the Node.js binary from node_modules, not the system's.
 PATH=$PWD/node_modules/node/bin:$PATH
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 [[ -n ${REDIS_SOURCE:-} || -f $redis_source/runtest ]] || fetch_source
 grep -q '"7.0.15"' "$redis_source/src/version.h" || stop "$redis_source is not the source of Redis 7.0.15."
 
-# The servers run in directories of the suite, so paths of the project become absolute.
+# The servers run in the suite's directories, so convert project-relative paths to absolute paths.
 read -ra words <<<"${SERVER_UNDER_TEST:-}"
 [[ ${#words[@]} -gt 0 ]] || words=(node "$(node build/cached-build.ts)")
 server=

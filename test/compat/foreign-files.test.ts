@@ -139,12 +139,12 @@ describe('an append-only file of a server before Redis 7', () => {
 
   test('with an option that only newer servers know is rejected, not skipped', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('SET', 'a', 2, 'NEWER'));
-    await expectRefused(directory, /cannot be loaded at byte 27: SET: ERR syntax error. Let the server that wrote it/);
+    await expectRefused(directory, /cannot be loaded at byte 27: SET: ERR syntax error. Have the server that wrote it/);
   });
 
   test('with a write to a database that is out of range is rejected, not skipped', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
-    await expectRefused(directory, /MOVE: ERR DB index is out of range. Use the settings databases/);
+    await expectRefused(directory, /MOVE: ERR DB index is out of range. Set databases/);
   });
 
   test('with the records of an atomic slot migration loads without the trimmed keys', async () => {

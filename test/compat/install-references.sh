@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the servers that some tests compare Skein with, beside the Redis of Debian, and a newer client than Debian has: builds of conda-forge, in a cache directory of the user.
-# Needs micromamba. Without these servers the tests that ask them are skipped.
+# Installs the reference servers that some tests compare Skein with (in addition to Debian's Redis), and a newer client than Debian's.
+# They are conda-forge builds, installed in the user's cache directory. Needs micromamba. Tests that use a missing server are skipped.
 set -euo pipefail
 target=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}
 command -v micromamba >/dev/null || { echo "micromamba is not installed: tests that compare with newer servers are skipped" >&2; exit 1; }

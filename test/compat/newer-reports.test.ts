@@ -67,7 +67,7 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
     const lines = ['KEa', 'cagKE', 'g$lshzxetdaKE', 'aAK', 'EAnoc'].map(set).join('; ');
     await sameOnBoth((client) => client.pipeline(commandsOf(lines)));
     const [refusal] = await (await both[1].connect()).pipelineRaw(commandsOf(set('Sh')));
-    expect(String(refusal)).toMatch(/^-ERR .*no events of subkeys/);
+    expect(String(refusal)).toMatch(/^-ERR .*does not support subkey notifications/);
   });
 
   test('events of RESTORE', async () => {

@@ -87,7 +87,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
   async function expectTakenOver(directory: string, digest: string): Promise<void> {
     const before = redisFiles(directory);
     const server = await servers.start(skein(directory));
-    expect(server.log()).toMatch(/Data taken over: \d+ keys in 3 shards/);
+    expect(server.log()).toMatch(/Redis data imported: \d+ keys in 3 shards/);
     expect(await digestOf(server)).toBe(digest);
     const client = await server.connect();
     await client.must('SET', 'after', '1');
@@ -95,7 +95,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     await server.kill();
     expect(redisFiles(directory)).toEqual(before);
     const again = await servers.start(skein(directory));
-    expect(again.log()).not.toMatch(/taken over/);
+    expect(again.log()).not.toMatch(/Redis data imported/);
     expect(await digestOf(again)).toBe(after);
     await again.kill();
   }
@@ -152,7 +152,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
 
     const loaded = await servers.start(skein(server.directory));
     expect(await digestOf(loaded)).toBe(digest);
-    expect(loaded.log()).toContain(`${increment}: 15 bytes from byte ${size} on are a torn write`);
+    expect(loaded.log()).toContain(`${increment}: the last 15 bytes, from byte ${size} on, are a torn write`);
     expect(redisFiles(server.directory)).toEqual(before);
   });
 
@@ -170,7 +170,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     await back.kill();
     const refused = servers.add(await ServerProcess.spawn(skein(server.directory)));
     expect((await refused.exit()).code).toBe(1);
-    expect(refused.log()).toMatch(/are not those that were taken over/);
+    expect(refused.log()).toMatch(/have changed since Skein imported them/);
     const anew = await servers.start(skein(server.directory, { 'changed-redis-files': 'load' }));
     expect(await digestOf(anew)).toBe(changed);
     expect(readdirSync(join(server.directory, 'appendonlydir')).filter((name) => /^skein-old-/.test(name)).length).toBe(

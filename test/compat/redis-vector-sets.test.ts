@@ -107,7 +107,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
     const start = { command: SKEIN, directory, options: { workers: 2 } };
     const refused = servers.add(await ServerProcess.spawn(start));
     expect((await refused.exit()).code).toBe(1);
-    expect(refused.log()).toMatch(/another matrix.*\(key 'turned'\).*skip-unknown-types yes/);
+    expect(refused.log()).toMatch(/different projection matrix.*\(key 'turned'\).*skip-unknown-types yes/);
 
     const server = await servers.start({ ...start, skeinOptions: { 'skip-unknown-types': 'yes' } });
     expect(server.log().match(/Left out: key .*/g)).toEqual([expect.stringContaining('"turned" in database 0')]);

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
-# Redis's own Tcl suite against this server (copy-suite.sh says where it comes from).
+# Runs Redis's own Tcl suite against Skein. copy-suite.sh describes where the suite comes from.
 #
 #   npm run test:long -- suite                       the units of a single server
-#   npm run test:long -- suite --core                those of the types, keys, expiry, transactions, scripts and users
+#   npm run test:long -- suite --core                the units for data types, keys, expiry, transactions, scripts and users
 #   npm run test:long -- suite unit/type/string      some units
 #
-# The last line is "N passed, N adapted, N failed, N skipped". SKIPS.md has what is left out.
-# SUITE_ONLY=regex: only the tests with such a name. SUITE_LOG=directory keeps the full output. SUITE_BASEPORT: the first of 90 ports.
+# The last line is "N passed, N adapted, N failed, N skipped". SKIPS.md lists the skipped tests.
+# SUITE_ONLY=regex: only the tests whose name matches. SUITE_LOG=directory keeps the full output. SUITE_BASEPORT: the first of 90 ports.
 # SUITE_CLIENTS=3: that many units at a time. SUITE_SHORT=1: the longest random loops get a fifth of their iterations, as in CI.
-# SUITE_ROUTING=even: connections go to all workers in turn. By default one worker serves the light load of most tests.
+# SUITE_ROUTING=even: connections are distributed round-robin over all workers. By default one worker serves the light load of most tests.
 # SUITE_TLS=1: over TLS, as the unit `tls` always is. That needs openssl and Tcl's package tls (Debian: tcl-tls).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source test/compat/copy-suite.sh
 
-# In each list the long units come first, so that none is left over at the end when several run at a time.
+# In each list the long units come first, so that a parallel run does not end with one long unit running alone.
 core=(
   unit/scripting unit/type/zset unit/type/stream unit/type/list unit/expire unit/type/string unit/type/incr unit/type/hash unit/type/set
   unit/type/stream-cgroups unit/bitops unit/bitfield unit/sort unit/keyspace unit/scan unit/protocol unit/quit unit/multi unit/pubsub
@@ -29,7 +29,7 @@ others=(
   integration/convert-ziplist-hash-on-load integration/convert-ziplist-zset-on-load integration/logging integration/aof
   integration/aof-multi-part
 )
-# The units of replication mostly wait or make load, so they are a run of their own.
+# The replication units mostly wait or generate load, so they run separately.
 short=(integration/{failover,shutdown,replication-2,replication-buffer,psync2-pingoff,psync2-master-restart})
 long=(integration/{replication,replication-3,replication-4,replication-psync,psync2,psync2-reg,block-repl})
 case ${1:-} in
@@ -44,7 +44,7 @@ esac
 prepare() { # prepare [tls]
   copy_suite ${SUITE_SHORT:+short-loops} "$@"
   sed -n 's/^- `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work/skips"
-  # Tests of replication break off many full syncs in a row.
+  # Disable the reconnection backoff, because the replication tests abort many full syncs in a row.
   [[ $kind == stock ]] || printf '\n%s\n' 'repl-sync-max-backoff 0' ${SUITE_ROUTING:+"connection-routing $SUITE_ROUTING"} \
     ${TEST_IO_BACKEND:+"io-backend $TEST_IO_BACKEND"} >>"$work/tests/assets/default.conf"
   [[ $# -gt 0 ]] || return 0
@@ -54,7 +54,7 @@ prepare() { # prepare [tls]
     stop "$(cat "$work/certificates")"
 }
 
-# The suite has a process group of its own, so that whatever stops this script stops the suite and its servers.
+# The suite runs in its own process group, so that the suite and its servers can be killed when this script exits.
 group=
 trap '[[ -z $group ]] || kill -KILL -- "-$group" 2>/dev/null; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
@@ -65,7 +65,7 @@ run() { # run TLS SETTINGS UNIT...
   prepare ${tls:+tls}
   program redis-server "$server \"\$@\" $2"
   for unit in "${@:3}"; do options+=(--single "$unit"); done
-  # A cluster node also uses its port + 10000, which must be below the ports that the system hands out.
+  # A cluster node also uses its port + 10000, which must be below the ephemeral port range.
   options+=(--baseport "${SUITE_BASEPORT:-17100}" --portcount 90 --clients "${SUITE_CLIENTS:-1}" --durable --no-latency)
   options+=(--skipfile "$work/skips" ${tls:+--tls} ${SUITE_ONLY:+--only "/$SUITE_ONLY"})
   (cd "$work" && TERM=dumb exec setsid timeout "${SUITE_SECONDS:-2300}" ./runtest "${options[@]}") >"$log" 2>&1 &
@@ -89,8 +89,8 @@ count_results() { # count_results LOG
   failed=$((failed + 1))
 }
 
-# Some units put append-only files of Redis into a directory again and again. Their server takes these files over each time, and the files
-# win over what an earlier test has left. The unit `tls` is empty without TLS.
+# Some units repeatedly write Redis AOF files into the same directory. Their server imports these files each time, and the files
+# take precedence over data left by an earlier test. The unit `tls` is empty without TLS.
 takes_over='--shards 1 --workers 1 --changed-redis-files load'
 [[ $kind == skein ]] || takes_over=
 usual=() with_files=() encrypted=()

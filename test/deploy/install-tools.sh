@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the programs that check the files of deploy/ and .github/, in a cache directory of the user. Needs micromamba and Debian.
+# Installs the programs that check the files of deploy/ and .github/, in the user's cache directory. Needs micromamba and Debian.
 # Without these programs the tests that run them are skipped.
 set -euo pipefail
 target=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}/deploy-tools
@@ -12,7 +12,7 @@ if ! has helm actionlint shellcheck docker-compose; then
     kubernetes-helm=4.2.0 actionlint=1.7.12 shellcheck=0.11.0 docker-compose=5.5.1 >/dev/null
 fi
 
-# The prometheus of conda-forge has no promtool. Debian's is only unpacked, because installing it would start a server.
+# conda-forge's prometheus package lacks promtool. Debian's package is only unpacked, because installing it would start a server.
 if ! has promtool; then
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT

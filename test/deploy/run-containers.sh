@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A long run, as root: does without a container engine what the Dockerfile, the Compose file and the chart's Raft group describe.
+# A long run that requires root. Emulates the Dockerfile, the Compose file and the Helm chart's Raft group without a container engine.
 # The steps of the Dockerfile fill a directory; this machine's /usr and Node.js stand in for the base image. Each container has that directory
 # as its read-only root, user 1000, no capabilities, and its own processes and address. A hosts file stands in for the DNS of Kubernetes.
 set -euo pipefail
@@ -22,7 +22,7 @@ build_image() {
   sh -ec "$(sed -n '/^RUN ln/s/^RUN //p' $dockerfile | sed "s| /usr/local| $image/local|; s| /data| $image/data|")"
 }
 
-# Runs a command in the container NAME, as process 1 of its own namespace.
+# Runs a command in the container NAME, as PID 1 of its own PID namespace.
 contained() { # contained NAME COMMAND...
   # shellcheck disable=SC2016
   exec nsenter --net="/run/netns/$1" unshare --mount --pid --fork --kill-child sh -ec '
@@ -40,7 +40,7 @@ inside() { (contained "$@"); }
 
 declare -A addresses pids
 last_address=1
-# The options of clients for TLS, once the group has it.
+# The TLS options for clients. Empty until the group uses TLS.
 tls=()
 
 # A container gets a new address at each start, and its name resolves only while it runs.
@@ -201,7 +201,7 @@ if [[ $# == 0 ]]; then
   image=$work/image
   trap 'rm -rf --one-file-system "$work"' EXIT
   build_image
-  # The end of these namespaces ends all containers, and removes their mounts and links.
+  # Destroying these namespaces terminates all containers, and removes their mounts and network links.
   unshare --net --mount --pid --fork --kill-child --mount-proc bash test/deploy/run-containers.sh "$work"
 else
   work=$1

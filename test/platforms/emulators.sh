@@ -1,4 +1,4 @@
-# What wine.sh and arm64.sh share. Each keeps what it has fetched in a cache directory of the user.
+# Code shared by wine.sh and arm64.sh. Both scripts keep their downloads in the user's cache directory.
 set -euo pipefail
 project=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd -P)
 cache=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}
@@ -8,7 +8,7 @@ version_of() { # version_of PACKAGE: the version that the project has installed
   node -p 'require(process.argv[1]).version' "$project/node_modules/$1/package.json"
 }
 
-# npm itself refuses to install the package of another platform.
+# Downloads and unpacks a package, because `npm install` rejects packages for another platform.
 unpack_npm() { # unpack_npm PACKAGE@VERSION DIRECTORY
   [[ -d $2 ]] && return
   rm -rf "$2.making"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs Node.js for Windows under Wine, in the current directory: `bash test/platforms/wine.sh ARGUMENT…`.
-# Needs Debian on x86-64, and bubblewrap. The Wine of Debian 12 cannot start Node.js 26, so that of Debian 13 is unpacked, and not installed.
+# Needs Debian on x86-64, and bubblewrap. Debian 12's Wine cannot start Node.js 26, so Debian 13's Wine is unpacked (not installed).
 source "$(dirname "${BASH_SOURCE[0]}")/emulators.sh"
 home=$cache/wine-trixie
 
@@ -19,12 +19,12 @@ unpack_wine() (
   "${apt[@]}" download wine64 libwine libc6 libunwind8 liblzma5 libgcc-s1 libz-mingw-w64
   for package in ./*.deb; do dpkg -x "$package" root; done
   rm -r apt ./*.deb
-  # An installation would make these links, and mark zlib as a library of Wine's own.
+  # Do what a package installation would do: create these links, and mark zlib as a Wine builtin library.
   ln -s usr/lib usr/lib64 root/
   ln -sf wineserver64 root/usr/lib/wine/wineserver
   cp root/usr/x86_64-w64-mingw32/lib/zlib1.dll "$zlib"
   printf 'Wine builtin DLL\0' | dd of="$zlib" bs=1 seek=64 conv=notrunc status=none
-  # Without a locale Wine finds no file whose name is not ASCII.
+  # Without a locale, Wine cannot find files with non-ASCII names.
   cp -r /usr/lib/locale/C.utf8 root/usr/lib/locale/
   mv "$home.making" "$home"
 )
@@ -46,15 +46,15 @@ inside=(bwrap --unsetenv TMPDIR --die-with-parent "${mounts[@]}")
 
 if [[ ! -e $WINEPREFIX/ready ]]; then
   "${inside[@]}" /usr/lib/wine/wine64 wineboot >"$home/wineboot.log" 2>&1
-  # The server writes the registry when it ends.
+  # Wait for wineserver, which writes the Windows registry when it exits.
   "${inside[@]}" /usr/lib/wine/wineserver -w
   touch "$WINEPREFIX/ready"
 fi
 
-# Node.js cannot use a pipe of Unix under Wine, so its output goes through a file.
+# Node.js cannot use a Unix pipe under Wine, so its output goes through a file.
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
-# Each run has a server of Wine to itself, which ends with it.
+# Each run gets its own wineserver, which exits with the run.
 "${inside[@]}" --unshare-pid --tmpfs "/run/user/$(id -u)" /usr/lib/wine/wine64 "$node/bin/node.exe" "$@" </dev/null >>"$output" 2>&1 &
 tail -n +1 -s 0.2 -f --pid=$! "$output" | sed -u '/^Wine cannot find the FreeType/,+3d'
 wait $!

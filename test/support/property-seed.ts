@@ -1,7 +1,7 @@
 /**
  * Sets one seed for all fast-check properties, so that `npm test` is reproducible. The long runs use other seeds:
  *
- *   PROPERTY_SEED=random npx vitest run …    or a number; what fails prints seed and path
+ *   PROPERTY_SEED=random npx vitest run …    or a number; a failure prints its seed and path
  */
 import fc from 'fast-check';
 

@@ -5,7 +5,7 @@
  */
 import { codeOf, type Source } from './house-rules.ts';
 
-const SERVER_CODE = /^(native-free-shm\/(?!system-room)|workers\/|src\/(?!tools\/|.*\/dashboard\/page\/))/;
+const SERVER_CODE = /^(native-free-shm\/(?!available-memory)|workers\/|src\/(?!tools\/|.*\/dashboard\/page\/))/;
 const ALLOCATOR = /\b(?:Buffer\.(?:alloc\w*|concat|from)|new (?:\w+\d+Array|ArrayBuffer))(?=\()/g;
 /** Numbers, constants, and counts that have a small maximum. */
 const FIXED_TERM =

@@ -61,7 +61,7 @@ const BANS: readonly Ban[] = [
     pattern: /^import (?!type)[^;]*'node:(fs|net)(\/promises)?'/m,
     // Every thread checks the system's available memory before it commits memory, so this module must not depend on an
     // injected file system.
-    allowed: (path) => edges(path) || path === 'native-free-shm/system-room.ts',
+    allowed: (path) => edges(path) || path === 'native-free-shm/available-memory.ts',
   },
   {
     what: 'a test waits for a condition (test/support/wait-until.ts)',

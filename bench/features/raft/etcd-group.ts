@@ -72,7 +72,7 @@ export class EtcdGroup implements MeasuredGroup {
       write: (key) => connection.call('/etcdserverpb.KV/Put', KEY_FIELD + withLength(key) + VALUE_FIELD),
       read: async (key) => {
         const reply = await connection.call('/etcdserverpb.KV/Range', KEY_FIELD + withLength(key) + options);
-        if (!reply.includes(VALUE)) throw new Error(`etcd has no ${key}`);
+        if (!reply.includes(VALUE)) throw new Error(`etcd did not return the value of ${key}`);
       },
       close: () => connection.close(),
     };

@@ -97,7 +97,7 @@ export class GrpcConnection {
     if (type === FRAME.data) this.message ??= payload.subarray(MESSAGE_HEAD_BYTES);
     else if (type === FRAME.reset || (type === FRAME.headers && (flags & FLAG.endStream) !== 0)) {
       // A failed call ends its stream without a response message.
-      if (this.message === null) this.waiting?.reject(new Error('the gRPC call has failed'));
+      if (this.message === null) this.waiting?.reject(new Error('the gRPC call failed'));
       else this.waiting?.resolve(this.message);
     }
   }

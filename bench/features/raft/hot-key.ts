@@ -17,7 +17,7 @@ function optimistic(begin: Command): Attempt {
   return async (client) => {
     const [, value] = await client.pipeline([begin, ['GET', KEY]]);
     const [, , reply] = await client.pipeline([['MULTI'], ['SET', KEY, Number(value) + 1], ['EXEC']]);
-    if (reply !== null && !Array.isArray(reply)) throw new Error(`EXEC has answered ${JSON.stringify(reply)}`);
+    if (reply !== null && !Array.isArray(reply)) throw new Error(`EXEC replied with ${JSON.stringify(reply)}`);
     return reply !== null;
   };
 }
@@ -45,7 +45,7 @@ async function contend(skein: SkeinGroup, attempt: Attempt, seconds: number): Pr
 }
 
 export async function hotKeyTable(skein: SkeinGroup, { rounds, seconds }: Effort): Promise<string[]> {
-  const lines = [tableHead([`one key, ${CLIENTS} clients`, 'commits a second', 'aborted', 'servers µs per commit'])];
+  const lines = [tableHead([`one key, ${CLIENTS} clients`, 'commits per second', 'aborted', 'server CPU µs per commit'])];
   for (const [name, attempt] of Object.entries(METHODS)) {
     await contend(skein, attempt, seconds);
     const [[, { rate, aborted, servers }]] = await alternate([skein], rounds, () => contend(skein, attempt, seconds));

@@ -41,7 +41,7 @@ async function outageMs(group: MeasuredGroup, round: number): Promise<number> {
 }
 
 export async function outageTable(groups: readonly MeasuredGroup[], kills: number): Promise<string[]> {
-  const lines = [tableHead([`no writes after a killed leader, ${kills} times`, 'least ms', 'median ms', 'most ms'])];
+  const lines = [tableHead([`write outage after killing the leader, ${kills} runs`, 'min ms', 'median ms', 'max ms'])];
   for (const group of groups) {
     const times: number[] = [];
     while (times.length < kills) times.push(await outageMs(group, times.length));

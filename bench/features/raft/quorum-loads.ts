@@ -73,7 +73,7 @@ export async function warmUp(group: MeasuredGroup, seconds: number): Promise<voi
 
 /** Measures the loads, and returns the lines of their table. Skein is the first of `groups`. */
 export async function loadTable(groups: MeasuredGroup[], loads: QuorumLoad[], effort: Effort): Promise<string[]> {
-  const lines = [tableHead(['load', 'a second', 'p50 ms', 'p99 ms', 'servers µs', '× etcd'])];
+  const lines = [tableHead(['workload', 'ops per second', 'p50 ms', 'p99 ms', 'server CPU µs', '× etcd'])];
   for (const load of loads) {
     const able = groups.filter(({ modes }) => modes.includes(load.mode ?? 'index'));
     for (const group of able) await runLoad(group, load, effort.seconds / 2);

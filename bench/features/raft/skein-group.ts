@@ -53,7 +53,7 @@ export class SkeinGroup implements MeasuredGroup {
     const call = async (request: string, expected: string) => {
       connection.send(request);
       const reply = await connection.nextReply();
-      if (!reply.includes(expected)) throw new Error(`Skein has answered ${reply}`);
+      if (!reply.includes(expected)) throw new Error(`Skein replied with ${reply}`);
     };
     return {
       write: (key) => call(`*3\r\n$3\r\nSET\r\n${bulk(key)}${bulk(VALUE)}`, '+OK'),

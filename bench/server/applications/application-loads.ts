@@ -34,8 +34,8 @@ const WORKER_OPTIONS = { concurrency: 50, removeOnComplete: { count: 1000 } };
 const ADDING_SHARE = 1 / 3;
 
 export const CLIENTS_NOTES = [
-  `ioredis has ${CALLERS} concurrent callers on ${CONNECTIONS} connections, and values of ${VALUE.length} bytes.`,
-  `A run of BullMQ adds jobs from ${PRODUCERS} callers, and then processes them with a concurrency of ${WORKER_OPTIONS.concurrency}. Its p99 is the latency of \`add\`.`,
+  `The ioredis workloads use ${CALLERS} concurrent callers on ${CONNECTIONS} connections, and values of ${VALUE.length} bytes.`,
+  `A BullMQ run adds jobs from ${PRODUCERS} callers, and then processes them with a concurrency of ${WORKER_OPTIONS.concurrency}. Its p99 is the latency of \`add\`.`,
 ];
 
 /** Runs `call` in `callers` concurrent loops for `ms`. Returns the latencies in ms. */

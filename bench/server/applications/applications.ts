@@ -48,7 +48,7 @@ const COLUMNS: Readonly<Record<string, (costs: Costs) => string>> = {
   'thousand per second': (costs) => fixed(costs.perSecond / 1000, 1),
   'p99 ms': (costs) => fixed(costs.p99Ms, 1),
   'write calls per operation': (costs) => fixed(costs.writesPerOperation),
-  'latch holds per command': (costs) => fixed(costs.holdsPerCommand),
+  'lock acquisitions per command': (costs) => fixed(costs.holdsPerCommand),
 };
 
 function runOnce(server: ServerProcess, application: Application): Promise<LoadRun> {
@@ -84,9 +84,9 @@ async function measure(load: ApplicationLoad, servers: readonly RunningServer[])
 const page = new ResultPage('applications', 'Applications');
 page.add(
   '',
-  `${SETTINGS_NOTE} Each load gets new servers. Medians of ${rounds} alternating rounds of ${seconds} s.`,
+  `${SETTINGS_NOTE} Each workload runs on new servers. Medians of ${rounds} alternating rounds of ${seconds} s.`,
   ...CLIENTS_NOTES,
-  'The clients run in one thread, which can limit the rates.',
+  'The clients run in one thread, which can limit the throughput.',
   ...COSTS_NOTES,
 );
 const summary: string[] = [];

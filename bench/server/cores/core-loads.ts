@@ -72,7 +72,7 @@ const LOSES_NOTHING = { 'one worker': 0.95 };
 export const LOADS: readonly CoreLoad[] = [
   { ...ON_STRINGS, title: 'GET', draw: get, goal: SCALES },
   { ...ON_STRINGS, title: 'SET', draw: set, goal: SCALES },
-  { ...ON_STRINGS, title: 'SET without journal', draw: set, options: { appendonly: 'no' }, goal: SCALES },
+  { ...ON_STRINGS, title: 'SET without AOF', draw: set, options: { appendonly: 'no' }, goal: SCALES },
   { ...ON_STRINGS, title: 'SET with a replica', draw: set, hasReplica: true, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'GET', pipeline: 16, draw: get, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'SET', pipeline: 16, draw: set, goal: LOSES_NOTHING },

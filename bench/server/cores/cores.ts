@@ -52,7 +52,7 @@ const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 const CHARTED: Readonly<Record<string, string>> = {
   'GET -P 128': 'GET',
   'SET -P 128': 'SET',
-  'SET without journal -P 128': 'SET without journal',
+  'SET without AOF -P 128': 'SET without AOF',
   'MGET of 10 -P 16': 'MGET of 10',
   'MSET of 5 -P 16': 'MSET of 5',
   'a rate limiter by EVAL -P 16': 'a rate limiter by EVAL',
@@ -211,8 +211,8 @@ async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLo
   // Alternate between all data points, so that drift in the machine's speed does not distort the curve.
   const all = await measure(generator, points, load);
   const rows = counts.map((_, row) => all.slice(row * servers.length, (row + 1) * servers.length));
-  const about = `Skein has the default settings for its cores, and the peers have as many \`io-threads\`. The load may use all ${CORES} cores, and limits the rate when it is nearly always busy.`;
-  const head = tableHead(['cores', ...servers.map(([title]) => title), 'Skein × one core', 'load busy, %']);
+  const about = `Skein uses its default settings for each core count, and Redis and Valkey use one I/O thread per core. The load generator may use all ${CORES} cores. It is the bottleneck when it is nearly 100 % busy.`;
+  const head = tableHead(['cores', ...servers.map(([title]) => title), 'Skein × one core', 'load generator busy, %']);
   page.add('', `## ${titleOf(load)} by the number of cores`, '', about, '', head);
   const skein = rows.map((row) => mediansOf(row.at(-1)!));
   for (const [i, row] of rows.entries()) {
@@ -257,15 +257,15 @@ async function afterOneSecond(generator: LoadGenerator): Promise<{ workers: numb
 const contenders = await chooseContenders();
 const judged = contenders.filter(({ kind }) => kind === 'judged');
 const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
-const page = new ResultPage('cores', 'What the cores gain');
+const page = new ResultPage('cores', 'Multi-core scaling');
 page.add(
   '',
   SETTINGS_NOTE,
-  `${clients} clients send requests that were made beforehand, and only count the replies and look for errors.`,
-  `Each cell has thousand commands per second, the p99 in ms, and the cores that the server has used: medians of ${rounds} rounds.`,
-  'The ratios are to one worker, to the best peer and to the processes: medians of the ratios within the rounds.',
+  `${clients} clients send pregenerated requests, and only count the replies and check them for errors.`,
+  `Each cell shows thousands of commands per second, the p99 latency in ms, and the number of cores that the server used, as medians of ${rounds} rounds.`,
+  'The ratios are relative to one worker, to the faster of Redis and Valkey, and to one process per core. Each is the median of the per-round ratios.',
   'On a noisy machine they differ from the ratios of the cells, which the chart shows. Compare only within a row.',
-  'One worker has one shard, too. A replica takes its CPU time from the same cores.',
+  'The one-worker configuration also has one shard. A replica runs on the same cores as its master.',
 );
 const loads = [...LOADS, taggedLoad(clients)].filter((load) => new RegExp(values.only).test(titleOf(load)));
 const columns = [...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`)];
@@ -303,10 +303,10 @@ if (new RegExp(values.only).test('the first second')) {
     '',
     '## The first second',
     '',
-    'A new server gets the load in which each client keeps to one hash tag. One second later, in each round:',
+    'A newly started server receives the workload in which each client uses one hash tag. The state after one second, for each round:',
     '',
-    `- workers that serve: ${starts.map(({ workers }) => workers).join(', ')}`,
-    `- commands that run at the owner of their shard: ${starts.map(({ atOwner }) => `${(100 * atOwner).toFixed(0)} %`).join(', ')}`,
+    `- active workers: ${starts.map(({ workers }) => workers).join(', ')}`,
+    `- commands that run on the worker that owns their shard: ${starts.map(({ atOwner }) => `${(100 * atOwner).toFixed(0)} %`).join(', ')}`,
   );
 }
 page.save();

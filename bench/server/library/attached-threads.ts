@@ -64,10 +64,10 @@ export async function attachedRows(path: string, count: number, rounds: number):
     const [[, { one, two, scaling, write, together }]] = await alternate([{ name: 'attach()' }], rounds, measure);
     const verdict = `at least ${MIN_SCALING}: ${scaling >= MIN_SCALING ? 'met' : '**missed**'}`;
     return [
-      tableHead(['attached threads', 'measured', 'aim']),
-      tableLine(['GET in one thread, million a second', one.toFixed(2), '']),
-      tableLine(['GET in two threads, million a second', two.toFixed(2), '']),
-      tableLine(['two threads, to one', scaling.toFixed(2), verdict]),
+      tableHead(['attached threads', 'measured', 'goal']),
+      tableLine(['GET in one thread, million per second', one.toFixed(2), '']),
+      tableLine(['GET in two threads, million per second', two.toFixed(2), '']),
+      tableLine(['two threads relative to one', scaling.toFixed(2), verdict]),
       tableLine(['SET, µs', write.toFixed(1), '']),
       tableLine(['SET with promises, 100 at a time, µs', together.toFixed(1), '']),
     ];

@@ -88,7 +88,7 @@ function startService(name: string, args: string[]): Promise<Service> {
   children.push(child);
   return new Promise((resolve, reject) => {
     child.on('message', (port: number) => resolve({ name, pid: child.pid!, port }));
-    child.on('error', reject).on('exit', () => reject(new Error(`the service with ${name} has ended`)));
+    child.on('error', reject).on('exit', () => reject(new Error(`the service with ${name} exited`)));
   });
 }
 
@@ -102,7 +102,7 @@ async function measure(
   const run = { url, connections: load.connections, duration: seconds, sampleInt: SAMPLE_MS };
   const [serviceMs, redisMs] = [cpuMs(service.pid), cpuMs(redis.pid)];
   const { requests, duration, non2xx, errors } = await autocannon(run);
-  if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} wrong answers, ${errors} errors`);
+  if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} non-2xx responses, ${errors} errors`);
   return {
     perSecond: requests.total / duration,
     service: ((cpuMs(service.pid) - serviceMs) * 1000) / requests.total,
@@ -142,12 +142,12 @@ try {
     await fill(redis);
     services.push(await startService(name, [kind, `redis://127.0.0.1:${redis.port}`, path, options.products]));
   }
-  page.add('', `Medians of ${options.rounds} alternating runs. A request to a server crosses no network.`);
+  page.add('', `Medians of ${options.rounds} alternating runs. All servers are local, so there is no network latency.`);
   page.add(
-    'The service with a Map shares and keeps nothing. It shows the cost of HTTP alone, which no store can beat.',
+    'The service with a Map neither shares nor persists its data. It shows the cost of HTTP alone, a lower bound for any store.',
   );
   page.add(
-    'Each request chooses its keys at random. With cold keys, the client-side cache of node-redis 6 has room for a tenth of the products.',
+    'Each request chooses its keys at random. With cold keys, the client-side cache of node-redis 6 holds only a tenth of the products.',
   );
   for (const load of LOADS) {
     const run = (service: Service, seconds: number) =>
@@ -161,7 +161,7 @@ try {
         'data from',
         'requests/s',
         '× the first',
-        'middle half of the rounds',
+        'interquartile range',
         'CPU of the service, µs',
         'CPU of the server, µs',
       ]),

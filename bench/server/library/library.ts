@@ -63,13 +63,13 @@ function goalLines(results: ReadonlyMap<string, Stats>): string[] {
   const goal = (text: string, ratio: number, max: number): string =>
     tableLine([text, ratio.toFixed(2), `at most ${max}`, ratio <= max ? 'met' : '**missed**']);
   return [
-    tableHead(['goal', 'measured', 'aim', '']),
-    goal('GET, to that of lru-cache', get / cached, 1.2),
+    tableHead(['goal', 'measured', 'target', '']),
+    goal('GET relative to lru-cache', get / cached, 1.2),
     ...[...results]
-      .filter(([name]) => name.includes('journal'))
-      .map(([, stats]) => goal('GET with a journal, to that of lru-cache', stats.get / cached, 1.2)),
-    goal('GET, to the fastest of the others', get / Math.min(...others), 1),
-    goal('SET without a journal, to GET', setToGet, 1.3),
+      .filter(([name]) => name.includes('AOF'))
+      .map(([, stats]) => goal('GET with AOF relative to lru-cache', stats.get / cached, 1.2)),
+    goal('GET relative to the fastest other store', get / Math.min(...others), 1),
+    goal('SET without AOF relative to GET', setToGet, 1.3),
   ];
 }
 

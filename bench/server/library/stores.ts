@@ -109,7 +109,7 @@ async function ioredis([title, command]: Titled): Promise<Store> {
  */
 export const STORES: Record<string, (directory: string, packagePath: string) => Store | Promise<Store>> = {
   skein: (dir, path) => skein('server.db', dir, path, {}),
-  journal: (dir, path) => skein('server.db with a journal (everysec)', dir, path, { dir, appendonly: true }),
+  journal: (dir, path) => skein('server.db with AOF (everysec)', dir, path, { dir, appendonly: true }),
   'lru-cache': lruCache,
   lmdb,
   sqlite,

@@ -90,12 +90,12 @@ async function compare(durability: Durability, accounts: number): Promise<Map<st
   }
 }
 
-const page = new ResultPage('transactions', 'Transactions beside node:sqlite');
+const page = new ResultPage('transactions', 'Transactions compared with node:sqlite');
 page.add(
   '',
-  'Transfers a second between random accounts, one at a time. Each transaction has one read and two writes.',
+  'Transfers per second between random accounts, one at a time. Each transaction has one read and two writes.',
   `Medians of ${rounds} alternating runs of ${turnMs} ms, with the ratio to ${SQLITE} in parentheses.`,
-  'Checkpoints and journal rewrites have their default settings. The goal is a ratio of at least 1 in the owner.',
+  'SQLite checkpoints and AOF rewrites use their default settings. The goal is a ratio of at least 1 in the owner process.',
   '',
   tableHead(['durability', 'accounts', SQLITE, ...ROLES, 'goal']),
 );

@@ -86,14 +86,14 @@ async function timeChart(): Promise<void> {
   const servers = [...opponents, { name: 'Skein', command: skeins[0].command }];
   const seconds = Math.ceil(60 * Number(values.minutes));
   const results = await Promise.all(servers.map(({ command }) => sizeOverTime(command, seconds)));
-  const about = `A master with \`maxmemory ${MAXMEMORY_MB}mb\`, a journal and a replica, under a load that changes.`;
-  const rule = `[The rule](../../docs/guide/sizing.md#memory) allows Skein ${RULE_MB.toFixed(0)} MB.`;
+  const about = `A master with \`maxmemory ${MAXMEMORY_MB}mb\`, AOF and a replica, under a changing workload.`;
+  const rule = `[The sizing formula](../../docs/guide/sizing.md#memory) allows Skein ${RULE_MB.toFixed(0)} MB.`;
   const head = tableHead(['', 'peak MB, without child processes', 'rewrites', 'full syncs']);
   page.add('', '## Over time', '', `${about} ${rule}`, '', head);
   for (const [i, { peakMb, rewrites, fullSyncs }] of results.entries())
     page.add(tableLine([servers[i].name, peakMb.toFixed(0), rewrites, fullSyncs]));
   const lines = new Map(servers.map(({ name }, i) => [name, results[i].residentMb]));
-  lines.set('the rule', Array(seconds).fill(RULE_MB));
+  lines.set('sizing formula', Array(seconds).fill(RULE_MB));
   const chart = sizeChart(`Resident MB under maxmemory ${MAXMEMORY_MB}mb`, lines, conditions());
   page.addChart('memory-over-time.svg', 'The resident size over time', chart);
 }

@@ -66,8 +66,8 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     run: async (server) => [await residentAfter(server, IDLE_MS)],
   },
   users: {
-    title: 'idle, with 10,000 ACL users of a password and three rules',
-    goal: 'it was idle + 259',
+    title: 'idle, with 10,000 ACL users, each with a password and three rules',
+    goal: 'previously idle + 259',
     async run(server, client) {
       for (let n = 0; n < 10_000; n++)
         await client.must('ACL', 'SETUSER', `user${n}`, 'on', `>secret${n}`, `~app${n}:*`, '+@read', '+set');
@@ -84,7 +84,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     },
   },
   lists: {
-    title: '`maxmemory 100mb`; 24 lists in turn grow to 80 MB and are deleted: peak',
+    title: '`maxmemory 100mb`; 24 lists grow to 80 MB and are deleted, one after another: peak',
     goal: '≤ 240',
     options: { maxmemory: '100mb' },
     async run(server, client) {
@@ -93,7 +93,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     },
   },
   drift: {
-    title: '`maxmemory 100mb`; values drift from 400 to 3,400 bytes, one key in 25 stays: peak',
+    title: '`maxmemory 100mb`; value sizes drift from 400 to 3,400 bytes, and one key in 25 is kept: peak',
     goal: '≤ 260',
     options: { maxmemory: '100mb' },
     async run(server, client) {

@@ -25,7 +25,7 @@ class Line {
     const onread = { buffer: INPUT, callback: (bytes: number) => this.take(bytes) };
     this.socket = net.connect({ port, host: '127.0.0.1', noDelay: true, onread });
     this.socket.on('error', (error) => this.arrival.reject(error));
-    this.socket.on('end', () => this.arrival.reject(new Error('the server has closed a connection')));
+    this.socket.on('end', () => this.arrival.reject(new Error('the server closed a connection')));
   }
 
   static async open({ port }: ServerProcess, count: number): Promise<Line[]> {

@@ -13,7 +13,7 @@ import { type Comparison, CPU } from './comparison.ts';
 import { connectionOf, type Served } from './tls-connection.ts';
 
 const ABOUT =
-  'µs, and × the better peer. Server and load share one core, so Skein has one worker. 50 clients, a million keys, values of 64 bytes.';
+  'CPU time in µs, and the ratio to the better of Redis and Valkey. The server and the load generator share one core, so Skein has one worker. 50 clients, a million keys, values of 64 bytes.';
 const DATA = { keys: 1_000_000, valueBytes: 64 };
 const LONG = { keys: 5000, value: 'v'.repeat(16_384) };
 

@@ -42,8 +42,8 @@ const { page } = comparison;
 page.add(
   '',
   SETTINGS_NOTE,
-  `Medians of ${values.rounds} rounds, after three runs that do not count: 15 of PUBLISH and BLPOP.`,
-  'In a round of redis-benchmark the servers take five turns of 80 ms. p99 and the other loads are of whole runs.',
+  `Medians of ${values.rounds} rounds, after three warm-up runs (15 for PUBLISH and BLPOP).`,
+  'In each redis-benchmark round, the servers alternate in five slices of 80 ms each. The p99 latencies and the other workloads are measured over complete runs.',
 );
 const charted = [...(await addCpuTable(comparison))].filter(([title]) => title in CHARTED);
 if (charted.length > 0) {

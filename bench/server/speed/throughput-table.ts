@@ -21,7 +21,7 @@ import { type Comparison, CPU, P99, RATE } from './comparison.ts';
 import { connectionOf, type Served } from './tls-connection.ts';
 
 const ABOUT =
-  'Thousand requests per second, and p99 in ms; both × the better peer. 50 clients, default settings, nothing pinned.';
+  'Thousands of requests per second and p99 latency in ms, with their ratios to the better of Redis and Valkey. 50 clients, default settings, no CPU pinning.';
 const GOAL = '≥ 1.0, ≤ 1.2';
 const SHORT = { keys: 100_000, valueBytes: 64 };
 const LONG = { keys: 5000, valueBytes: 16_384 };
@@ -186,8 +186,8 @@ export async function addWorkersTable(comparison: Comparison): Promise<void> {
   const [skein] = comparison.options.skeins;
   // Use more rounds, because the goals are tighter than the noise of a few rounds.
   const rounds = 3 * comparison.options.rounds;
-  const about = `Thousand requests per second, and CPU per command in µs; both × one worker. ${skein.name}; medians of ${rounds}.`;
-  comparison.addHead('Default settings beside one worker', about, 'goals', ['--workers 1', 'default']);
+  const about = `Thousands of requests per second and CPU time per command in µs, with their ratios to one worker. ${skein.name}, medians of ${rounds} rounds.`;
+  comparison.addHead('Default settings compared with one worker', about, 'goals', ['--workers 1', 'default']);
   await comparison.withGroup(async (group) => {
     const servers: Contender[] = [];
     for (const settings of [{ workers: 1 }, {}] as Options[])

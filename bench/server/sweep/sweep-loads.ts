@@ -279,7 +279,7 @@ export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
   'Skein updates the graph in the background, so a short run would miss a part of their cost': ['vadd', 'vrem'],
   'They remove or replace the data of all other loads': ['flushall', 'flushdb', 'swapdb'],
   'They need a second server or a cluster': ['migrate', 'restore-asking', 'cluster', 'clusterscan'],
-  'Only a master or a journal sends them': ['trimslots', 'xidmprecord'],
+  'They occur only in the replication stream or the AOF': ['trimslots', 'xidmprecord'],
   'They need subscribers; `speed` measures Pub/Sub': ['spublish', 'ssubscribe', 'sunsubscribe'],
   'It manages code and uses no keys; `speed` measures FUNCTION LOAD': ['function'],
   'They are for debugging': ['debug', 'pfdebug'],

@@ -35,7 +35,7 @@ export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[
     Math.max(...costs.map((own, i) => (specs[i].command === tree ? (own?.cpuRatio ?? 0) : 0)));
   const [base, ...others] = specs.map(({ name }) => name);
   return [
-    tableHead([...others, `${base}, µs`, 'write calls per operation', 'latch holds per command', 'operation']),
+    tableHead([...others, `${base}, µs`, 'write calls per operation', 'lock acquisitions per command', 'operation']),
     ...rows.toSorted((a, b) => worst(b) - worst(a)).map((row) => loadLine(specs, row)),
   ];
 }

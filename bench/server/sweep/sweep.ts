@@ -114,14 +114,14 @@ await withServers(specs, {}, async (started) => {
   }
 }).finally(() => generator.close());
 
-const about = `CPU time per operation × ${specs[0].name}. A dash means that the server lacks a command. The counts are given for each Skein.`;
-page.add('', '## Loads, worst first', '', about, '', ...loadTable(specs, rows));
+const about = `CPU time per operation, relative to ${specs[0].name}. A dash means that the server does not support a command. The counts are given for each Skein.`;
+page.add('', '## Workloads, worst first', '', about, '', ...loadTable(specs, rows));
 page.add('', '## Means', '', ...meanTable(specs, rows));
 const overview = rows.filter(({ template }) => SUBSETS['overview'].includes(template));
 if (overview.length > 0 && overview.length < rows.length)
   page.add('', '## Means of the subset `overview`', '', ...meanTable(specs, overview));
 if (rows.length === Object.values(SUBSETS).flat().length) {
   const reasons = Object.entries(WITHOUT_LOAD).map(([reason, names]) => `- \`${names.join('`, `')}\`: ${reason}.`);
-  page.add('', '## Commands without a load', '', ...reasons);
+  page.add('', '## Commands without a workload', '', ...reasons);
 }
 page.save();

@@ -1,30 +1,30 @@
 image:
   # Required: no image is published yet. Build deploy/docker/Dockerfile, and push it to your registry.
   repository: ""
-  # The default is the appVersion of the chart.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullSecrets: []
 
-# Required: the name of a Secret whose key `password` is the password of the default user. It is mounted as a file.
+# Required: the name of a Secret whose `password` key holds the default user's password. The Secret is mounted as a file.
 passwordSecret: ""
 
 tls:
-  # The name of a Secret with the keys tls.crt, tls.key and ca.crt. With it, all ports use only TLS. Choose it at the installation.
-  # The members of a group also use the certificate as clients, and trust every certificate of that authority, whatever its name.
+  # The name of a Secret with the keys tls.crt, tls.key and ca.crt. If set, all ports accept only TLS. Set it at installation.
+  # Raft members also use the certificate as a client certificate, and trust any certificate from that CA, regardless of its name.
   secret: ""
-  # true asks clients of port 6379 for a certificate of that authority, beside the password.
+  # If true, clients on port 6379 need a certificate from that CA in addition to the password.
   authClients: false
 
 raft:
-  # true runs a Raft group in place of one server. Each member needs a node of its own. Choose both values at the installation.
+  # If true, runs a Raft group instead of a single server. Each member needs its own node. Both values are fixed at installation.
   enabled: false
   members: 3
 
-# Lines of skein.conf. They end up in a ConfigMap, so they must have no password.
+# Lines for skein.conf. They are stored in a ConfigMap, so they must not contain passwords.
 config: |
   maxmemory 256mb
 
-# docs/guide/sizing.md says how much memory a maxmemory needs.
+# docs/guide/sizing.md explains how much memory to allocate for a given maxmemory.
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 1Gi}
@@ -33,13 +33,13 @@ storage:
   size: 8Gi
   className: ""
 
-# The id of the server's user and group. With `auto` the platform picks them, as OpenShift does. It must then set an fsGroup, too.
+# The server's user and group ID. With `auto`, the platform assigns them, as OpenShift does, and must also set an fsGroup.
 userId: 1000
 
-# The chart refuses an upgrade that weakens TLS or restarts a group that is not ready. Its message has the number that overrules it once.
+# The chart rejects an upgrade that weakens TLS or restarts a group that is not ready. To override this once, set the number from the error message.
 confirmRevision: 0
 
-# A stop waits for replicas or hands over, and without a journal it writes a snapshot. That must fit into this time.
+# A shutdown waits for replicas or transfers leadership, and writes a snapshot if AOF is disabled. It must finish within this period.
 terminationGracePeriodSeconds: 120
 podAnnotations: {}
 nodeSelector: {}

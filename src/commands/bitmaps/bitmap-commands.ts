@@ -29,7 +29,7 @@ const OFFSET = integer('offset');
 const START = integer('start');
 const END = integer('end');
 const RANGE_UNIT = optional(oneOf('unit', token('BYTE'), token('BIT')), '7.0.0');
-const UNIT_HISTORY: [string, string][] = [['7.0.0', 'Takes `BYTE` and `BIT`.']];
+const UNIT_HISTORY: [string, string][] = [['7.0.0', 'Added `BYTE` and `BIT`.']];
 
 const GET_BLOCK = { ...block('get-block', ENCODING, OFFSET), token: 'GET' };
 const WRITE_BLOCK = block(
@@ -55,14 +55,14 @@ function fieldsChange(args: Args): boolean {
 
 export const BITMAP_COMMANDS: CommandSpec[] = [
   command('setbit', '2.2.0', 4, ['write', 'denyoom'], [oneKey(1, 'RW', 'access', 'update')], {
-    summary: 'Sets or clears a bit of a string, which grows as needed, and returns the old bit.',
+    summary: 'Sets or clears the bit at an offset and returns its old value. Extends the string if needed.',
     complexity: 'O(1)',
     arguments: [KEY, OFFSET, integer('value')],
     isQuick: true,
     run: setbit,
   }),
   command('getbit', '2.2.0', 3, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {
-    summary: 'Returns a bit of a string; bits after its end are 0.',
+    summary: 'Returns the bit at an offset. Bits beyond the end of the string are 0.',
     complexity: 'O(1)',
     arguments: [KEY, OFFSET],
     run: getbit,
@@ -86,8 +86,8 @@ export const BITMAP_COMMANDS: CommandSpec[] = [
     run: bitpos,
   }),
   command('bitop', '2.6.0', -4, ['write', 'denyoom'], [oneKey(2, 'OW', 'update'), keysFrom(3, 'RO', 'access')], {
-    summary: 'Combines strings bit by bit and stores the result.',
-    complexity: 'O(N) for N bytes in all',
+    summary: 'Performs a bitwise operation on strings and stores the result.',
+    complexity: 'O(N) for N bytes in total',
     arguments: [
       oneOf(
         'operation',

@@ -24,7 +24,7 @@ const sortedSetCommand = commandFamily('sorted-set', 'sortedset');
 
 const TIMEOUT = double('timeout');
 const KEYS = several(keyArgument());
-const FRACTIONS: [string, string][] = [['6.0.0', 'The timeout may have fractions.']];
+const FRACTIONS: [string, string][] = [['6.0.0', 'The timeout may be fractional.']];
 
 const KEYS_BEFORE_TIMEOUT: KeySpec = {
   flags: ['RW', 'access', 'delete'],
@@ -77,7 +77,7 @@ function popperOfMany(
 
 function mover(name: string, arity: number, since: string, args: CommandDocArgument[], run: DataHandler): CommandSpec {
   return listCommand(name, since, arity, ['write', 'denyoom', 'blocking'], MOVE_KEYS, {
-    summary: 'Moves an element from a list to another one; waits until there is one.',
+    summary: 'Moves an element from one list to another. Blocks until an element is available.',
     complexity: 'O(1)',
     arguments: args,
     runsOnClientThread: true,
@@ -87,13 +87,13 @@ function mover(name: string, arity: number, since: string, args: CommandDocArgum
 }
 
 function listPopper(name: string, atTail: boolean): CommandSpec {
-  const summary = `Takes the ${atTail ? 'last' : 'first'} element of a list; waits until there is one.`;
+  const summary = `Pops the ${atTail ? 'last' : 'first'} element of a list. Blocks until an element is available.`;
   const run: DataHandler = (ctx, args, reply) => popFromList(ctx, args, atTail, reply);
   return popper(listCommand, name, [], '2.0.0', summary, 'O(N) for N keys', run);
 }
 
 function sortedSetPopper(name: string, isMax: boolean): CommandSpec {
-  const summary = `Takes the member of ${isMax ? 'highest' : 'lowest'} score; waits until there is one.`;
+  const summary = `Pops the member with the ${isMax ? 'highest' : 'lowest'} score. Blocks until a member is available.`;
   const run: DataHandler = (ctx, args, reply) => popFromSortedSet(ctx, args, isMax, reply);
   return popper(sortedSetCommand, name, ['fast'], '5.0.0', summary, 'O(log(N)) for N members', run);
 }
@@ -104,7 +104,7 @@ export const BLOCKING_COMMANDS: CommandSpec[] = [
   mover('blmove', 6, '6.2.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT], blmove),
   {
     ...mover('blmovem', -6, '8.10.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT, HOW_MANY], blmovem),
-    summary: 'Moves elements from a list to another one; waits until there are enough.',
+    summary: 'Moves elements from one list to another. Blocks until enough elements are available.',
     complexity: 'O(N) for N elements moved',
     isReady: hasEnoughToMove,
   },
@@ -116,8 +116,8 @@ export const BLOCKING_COMMANDS: CommandSpec[] = [
   popperOfMany(
     listCommand,
     'blmpop',
-    'Takes elements off the first of some lists that is not empty; waits until one is not.',
-    'O(N+M) for N keys and M elements taken',
+    'Pops elements from the first non-empty list. Blocks until an element is available.',
+    'O(N+M) for N keys and M elements popped',
     oneOf('where', token('LEFT'), token('RIGHT')),
     blmpop,
   ),
@@ -126,8 +126,8 @@ export const BLOCKING_COMMANDS: CommandSpec[] = [
   popperOfMany(
     sortedSetCommand,
     'bzmpop',
-    'Takes members of lowest or highest score; waits until a set is not empty.',
-    'O(K)+O(M*log(N)) for K keys, M members taken and N members of their set',
+    'Pops the members with the lowest or highest scores. Blocks until a member is available.',
+    'O(K)+O(M*log(N)) for K keys, M members popped and N members in the sorted set',
     oneOf('where', token('MIN'), token('MAX')),
     bzmpop,
   ),

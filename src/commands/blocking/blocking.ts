@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const MAX_I64 = 2n ** 63n - 1n;
 const MAX_USUAL_SECONDS = 1_000_000;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
-const NO_CAPACITY = 'OOM there is no room for another client that waits';
+const NO_CAPACITY = 'OOM not enough memory for another blocked client';
 
 /**
  * Parses a timeout in seconds, which may be fractional. Returns it in ms (0 means no timeout), or NaN after an error

@@ -49,48 +49,48 @@ const ALL_NODES = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 
 const ACL_HELP = [
   'CAT [<category>]',
-  '    The categories of commands, or the commands of one.',
+  '    List the ACL categories, or the commands in <category>.',
   'DELUSER <username> [<username> ...]',
   '    Delete users, and close their connections.',
   'DRYRUN <username> <command> [<arg> ...]',
-  '    Whether the user may run the command, which is not run.',
+  '    Check whether the user may run the command, without running it.',
   'GENPASS [<bits>]',
-  '    A new random password with this number of bits (default: 256).',
+  '    Generate a random password of <bits> bits (default: 256).',
   'GETUSER <username>',
-  '    The rights of a user.',
+  '    Show the permissions of a user.',
   'LIST',
-  '    The users as lines of a configuration file.',
+  '    List the users and their rules in configuration file format.',
   'LOAD',
-  '    Read the users from the ACL file.',
+  '    Reload the users from the ACL file.',
   'LOG [<count> | RESET]',
-  '    What users were refused.',
+  '    Show recent ACL denials and failed authentications, or clear the log.',
   'SAVE',
-  '    Write the users into the ACL file.',
+  '    Save the users to the ACL file.',
   'SETUSER <username> <rule> [<rule> ...]',
   '    Create or change a user.',
   'USERS',
-  '    The names of the users.',
+  '    List all user names.',
   'WHOAMI',
-  '    The user of this connection.',
+  '    Return the user name of this connection.',
 ];
 
 export const ACL_COMMANDS: CommandSpec[] = [
-  container('server', 'acl', '6.0.0', 'Container of commands about users and their rights.', [
-    aclSubcommand('cat', -2, ANYBODY, 'Names the categories of commands, or the commands of one.', 'O(1)', aclCat, {
+  container('server', 'acl', '6.0.0', 'A container for access control list commands.', [
+    aclSubcommand('cat', -2, ANYBODY, 'Lists the ACL categories, or the commands in a category.', 'O(1)', aclCat, {
       arguments: [optional(text('categoryname'))],
     }),
     aclSubcommand('deluser', -3, ADMIN, 'Deletes users and closes their connections.', PER_USER, aclDeluser, {
       arguments: [several(text('username'))],
       tips: ALL_NODES,
     }),
-    aclSubcommand('dryrun', -4, ADMIN, 'Tells whether a user may run a command.', 'O(N) for N arguments', aclDryrun, {
+    aclSubcommand('dryrun', -4, ADMIN, 'Checks whether a user may run a command.', 'O(N) for N arguments', aclDryrun, {
       since: '7.0.0',
       arguments: [text('username'), text('command'), optional(several(text('arg')))],
     }),
     aclSubcommand('genpass', -2, ANYBODY, 'Generates a random password.', 'O(1)', aclGenpass, {
       arguments: [optional(integer('bits'))],
     }),
-    aclSubcommand('getuser', 3, ADMIN, 'Shows the rights of a user.', 'O(N) for N rules of the user', aclGetuser, {
+    aclSubcommand('getuser', 3, ADMIN, 'Shows the ACL rules of a user.', 'O(N) for N rules of the user', aclGetuser, {
       arguments: [text('username')],
       history: [
         ['6.2.0', 'Shows channels.'],
@@ -98,22 +98,22 @@ export const ACL_COMMANDS: CommandSpec[] = [
       ],
     }),
     helpCommand('ACL', '6.0.0', 'server', [], ACL_HELP),
-    aclSubcommand('list', 2, ADMIN, 'Shows the users as lines of a configuration file.', PER_USER, aclList),
-    aclSubcommand('load', 2, ADMIN, 'Reads the users from their file again.', PER_USER, aclLoad, { tips: ALL_NODES }),
-    aclSubcommand('log', -2, ADMIN, 'Shows what users were refused.', 'O(N) for N entries', aclLog, {
+    aclSubcommand('list', 2, ADMIN, 'Lists the users in configuration file format.', PER_USER, aclList),
+    aclSubcommand('load', 2, ADMIN, 'Reloads the users from the ACL file.', PER_USER, aclLoad, { tips: ALL_NODES }),
+    aclSubcommand('log', -2, ADMIN, 'Lists recent ACL security events.', 'O(N) for N entries', aclLog, {
       arguments: [optional(oneOf('operation', integer('count'), token('RESET')))],
-      history: [['7.2.0', 'Shows the id of entries, and when they were made and changed.']],
+      history: [['7.2.0', 'Shows the ID, creation time and update time of each entry.']],
     }),
-    aclSubcommand('save', 2, ADMIN, 'Writes the users into their file.', PER_USER, aclSave, { tips: ALL_NODES }),
-    aclSubcommand('setuser', -3, ADMIN, 'Creates a user, or changes its rights.', 'O(N) for N rules', aclSetuser, {
+    aclSubcommand('save', 2, ADMIN, 'Saves the users to the ACL file.', PER_USER, aclSave, { tips: ALL_NODES }),
+    aclSubcommand('setuser', -3, ADMIN, 'Creates a user or modifies its rules.', 'O(N) for N rules', aclSetuser, {
       arguments: [text('username'), optional(several(text('rule')))],
       tips: ALL_NODES,
       history: [
-        ['6.2.0', 'Patterns for channels.'],
-        ['7.0.0', 'Selectors, and rights to read or write keys.'],
+        ['6.2.0', 'Added channel patterns.'],
+        ['7.0.0', 'Added selectors, and read and write permissions for keys.'],
       ],
     }),
-    aclSubcommand('users', 2, ADMIN, 'Names the users.', PER_USER, aclUsers),
-    aclSubcommand('whoami', 2, ANYBODY, 'Names the user of the connection.', 'O(1)', aclWhoami),
+    aclSubcommand('users', 2, ADMIN, 'Lists all user names.', PER_USER, aclUsers),
+    aclSubcommand('whoami', 2, ANYBODY, 'Returns the user name of the connection.', 'O(1)', aclWhoami),
   ]),
 ];

@@ -96,7 +96,7 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     'skein 0.1.0',
     4,
     OWN,
-    'Runs the next request at most once, however often it is sent.',
+    'Executes the next request at most once, even if it is retried.',
     clientOnce,
     {
       arguments: [text('session'), integer('number')],
@@ -104,7 +104,7 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     },
   ),
   command('snapshot', 'skein 0.1.0', -3, ['noscript', 'no_multi'], [], {
-    summary: 'Lets the connection read the data of one moment.',
+    summary: 'Makes the connection read from a point-in-time snapshot.',
     complexity: 'O(N) for N shards',
     arguments: [
       oneOf('moment', token('ON'), token('OFF'), { name: 'unix-time-milliseconds', type: 'unix-time', token: 'AT' }),
@@ -114,69 +114,69 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     run: clientSnapshot,
   }),
   subcommand('getname', '2.6.9', 2, OWN, 'Returns the name of the connection.', clientGetname),
-  subcommand('setname', '2.6.9', 3, OWN, 'Names the connection.', clientSetname, {
+  subcommand('setname', '2.6.9', 3, OWN, 'Sets the name of the connection.', clientSetname, {
     arguments: [text('connection-name')],
   }),
-  subcommand('setinfo', '7.2.0', 4, OWN, 'Sets name or version of the client library.', clientSetinfo, {
+  subcommand('setinfo', '7.2.0', 4, OWN, 'Sets the name or version of the client library.', clientSetinfo, {
     arguments: SETINFO_ARGUMENTS,
     tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
   }),
-  subcommand('info', '6.2.0', 2, OWN, 'Shows a line about this connection.', clientInfo, { tips: NONDETERMINISTIC }),
-  subcommand('capa', '8.0.0', -3, [...OWN, 'allow_busy'], 'Tells what the client can do.', clientCapa, {
+  subcommand('info', '6.2.0', 2, OWN, 'Returns details of the connection.', clientInfo, { tips: NONDETERMINISTIC }),
+  subcommand('capa', '8.0.0', -3, [...OWN, 'allow_busy'], 'Declares client capabilities.', clientCapa, {
     arguments: [several(text('capability'))],
   }),
   command('maint_notifications', 'skein 0.1.0', -3, OWN, [], {
-    summary: 'Asks for notifications about maintenance, of which a single server has none.',
+    summary: 'Requests maintenance notifications. Accepted for compatibility; none are sent.',
     complexity: 'O(1)',
     arguments: [ON_OFF, option('MOVING-ENDPOINT-TYPE', text('type'))],
     session: clientMaintNotifications,
   }),
-  subcommand('list', '2.4.0', -2, ADMIN, 'Shows a line about each connection.', clientList, {
+  subcommand('list', '2.4.0', -2, ADMIN, 'Lists the open connections.', clientList, {
     arguments: LIST_ARGUMENTS,
     tips: NONDETERMINISTIC,
     history: [
       ['2.8.12', 'Shows a unique id.'],
-      ['5.0.0', 'Can be narrowed by `TYPE`.'],
+      ['5.0.0', 'Added the `TYPE` filter.'],
       ['6.0.0', 'Shows the user.'],
-      ['6.2.0', 'Shows memory, local address and redirection; can be narrowed by `ID`.'],
+      ['6.2.0', 'Shows memory, local address and redirection; added the `ID` filter.'],
       ['7.0.0', 'Shows protocol version and reply buffers.'],
       ['7.0.3', 'Shows shard subscriptions.'],
       ['7.2.0', 'Shows name and version of the client library.'],
-      ['9.0.0', 'Takes the filters of `CLIENT KILL`, and more.'],
+      ['9.0.0', 'Added the filters of `CLIENT KILL`, and more.'],
     ],
     complexity: PER_CONNECTION,
   }),
   subcommand('kill', '2.4.0', -3, ADMIN, 'Closes connections.', clientKill, {
     arguments: KILL_ARGUMENTS,
     history: [
-      ['2.8.12', 'Takes filters.'],
-      ['2.8.12', 'Filter `ID`.'],
-      ['3.2.0', 'Type `master`.'],
-      ['5.0.0', 'Type `replica`, besides `slave`.'],
-      ['6.2.0', 'Filter `LADDR`.'],
-      ['7.4.0', 'Filter `MAXAGE`.'],
-      ['9.0.0', 'Filters `NAME`, `IDLE`, `FLAGS`, `DB`, `IP` and others; `NOT-` inverts them.'],
+      ['2.8.12', 'Added filters.'],
+      ['2.8.12', 'Added the filter `ID`.'],
+      ['3.2.0', 'Added the type `master`.'],
+      ['5.0.0', 'Added the type `replica`, besides `slave`.'],
+      ['6.2.0', 'Added the filter `LADDR`.'],
+      ['7.4.0', 'Added the filter `MAXAGE`.'],
+      ['9.0.0', 'Added the filters `NAME`, `IDLE`, `FLAGS`, `DB`, `IP` and others; `NOT-` inverts them.'],
     ],
     complexity: PER_CONNECTION,
   }),
   subcommand('reply', '3.2.0', 3, OWN, 'Turns replies on or off.', clientReply, {
     arguments: [oneOf('action', token('ON'), token('OFF'), token('SKIP'))],
   }),
-  subcommand('pause', '2.9.50', -3, ADMIN, 'Pauses the commands of clients for some time.', clientPause, {
+  subcommand('pause', '2.9.50', -3, ADMIN, 'Suspends client commands for a given time.', clientPause, {
     arguments: [integer('timeout'), optional(oneOf('mode', token('WRITE'), token('ALL')), '6.2.0')],
-    history: [['6.2.0', 'Takes `WRITE` and `ALL`.']],
+    history: [['6.2.0', 'Added `WRITE` and `ALL`.']],
   }),
-  subcommand('unpause', '6.2.0', 2, ADMIN, 'Ends the pause.', clientUnpause, {
+  subcommand('unpause', '6.2.0', 2, ADMIN, 'Resumes paused clients.', clientUnpause, {
     complexity: 'O(N) for N paused clients',
   }),
   subcommand('no-evict', '7.0.0', 3, ADMIN, 'Protects the connection from client eviction.', clientNoEvict, {
     arguments: [ON_OFF],
   }),
-  subcommand('no-touch', '7.2.0', 3, OWN, 'Turns off the update of idle times by the connection.', clientNoTouch, {
+  subcommand('no-touch', '7.2.0', 3, OWN, 'Controls whether commands update LRU/LFU statistics.', clientNoTouch, {
     arguments: [ON_OFF],
   }),
   command('tracking', '6.0.0', -3, OWN, [], {
-    summary: 'Turns on or off notifications about changed keys that the connection has read.',
+    summary: 'Enables or disables key tracking for client-side caching.',
     complexity: 'O(1)',
     arguments: [
       oneOf('status', token('ON'), token('OFF')),
@@ -193,13 +193,13 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     arguments: [oneOf('mode', token('YES'), token('NO'))],
   }),
   command('getredir', '6.0.0', 2, OWN, [], {
-    summary: 'Returns the id of the connection that gets the notifications.',
+    summary: 'Returns the id of the connection to which invalidation messages are redirected.',
     complexity: 'O(1)',
     session: clientGetredir,
   }),
-  subcommand('trackinginfo', '6.2.0', 2, OWN, 'Shows how keys are tracked.', clientTrackinginfo),
+  subcommand('trackinginfo', '6.2.0', 2, OWN, 'Shows the tracking state of the connection.', clientTrackinginfo),
   command('unblock', '5.0.0', -3, ADMIN, [], {
-    summary: 'Unblocks a connection that waits in a blocking command.',
+    summary: 'Unblocks a connection that is waiting in a blocking command.',
     complexity: PER_CONNECTION,
     arguments: [integer('client-id'), optional(oneOf('unblock-type', token('TIMEOUT'), token('ERROR')))],
     session: clientUnblock,

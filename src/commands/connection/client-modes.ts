@@ -10,8 +10,8 @@ import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MAX_NAME_BYTES = 256;
-const BAD_NAME = `ERR The name of a session must have 1 to ${MAX_NAME_BYTES} bytes`;
-const BAD_NUMBER = 'ERR The number of a request must be a positive integer below 2^53';
+const BAD_NAME = `ERR The session name must be 1 to ${MAX_NAME_BYTES} bytes long`;
+const BAD_NUMBER = 'ERR The request number must be a positive integer below 2^53';
 
 export function clientOnce(session: Session, args: Args, reply: ReplyWriter): void {
   // Inside EXEC there is nothing to do: CLIENT ONCE already took effect when it was queued.
@@ -36,7 +36,7 @@ export function clientSnapshot(ctx: CommandContext, args: Args, reply: ReplyWrit
   const isOn = args.equalsIgnoreCase(2, 'on');
   if (args.count !== 3 || !(isOn || args.equalsIgnoreCase(2, 'off'))) return reply.error(ERR.SYNTAX);
   const readView = isOn ? session.server.readViews.snapshot(ctx, session) : null;
-  if (isOn && readView === null) return reply.error('OOM there is no room for another snapshot');
+  if (isOn && readView === null) return reply.error('OOM not enough memory for another snapshot');
   session.closeView();
   session.readView = readView;
   reply.ok();

@@ -17,7 +17,7 @@ const NOT_WITH_BCAST = 'ERR OPTIN and OPTOUT are not compatible with BCAST';
 const NOT_BOTH = "ERR You can't specify both OPTIN mode and OPTOUT mode";
 const SWITCH_OPT =
   "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.";
-export const NO_CAPACITY_FOR_PREFIXES = 'OOM there is no room for more tracked prefixes';
+export const NO_CAPACITY_FOR_PREFIXES = 'OOM not enough memory for more tracked prefixes';
 const NOT_TRACKING =
   'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled';
 

@@ -31,7 +31,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
     session: ping,
   }),
   command('echo', '1.0.0', 2, ['loading', 'stale', 'fast'], [], {
-    summary: 'Returns the given text.',
+    summary: 'Returns the given string.',
     complexity: 'O(1)',
     arguments: [text('message')],
     session: echo,
@@ -39,7 +39,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
   command('auth', '1.0.0', -2, ALWAYS, [], {
     summary: 'Authenticates the connection.',
     complexity: 'O(N) for N passwords of the user',
-    history: [['6.0.0', 'Takes a user name before the password.']],
+    history: [['6.0.0', 'Added the optional user name.']],
     arguments: [optional(text('username'), '6.0.0'), text('password')],
     duringScript: true,
     session: auth,
@@ -47,7 +47,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
   command('hello', '6.0.0', -1, ALWAYS, [], {
     summary: 'Sets the protocol version. Can also authenticate and name the connection.',
     complexity: 'O(1)',
-    history: [['6.2.0', 'Without a protocol version it only shows the connection.']],
+    history: [['6.2.0', 'The protocol version is optional; without it, the command only reports the connection state.']],
     arguments: [
       optional(
         block(
@@ -62,7 +62,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
     session: hello,
   }),
   command('select', '1.0.0', 2, ['loading', 'stale', 'fast'], [], {
-    summary: 'Chooses the database of the connection.',
+    summary: 'Selects the database of the connection.',
     complexity: 'O(1)',
     arguments: [integer('index')],
     databases: 'arguments',
@@ -84,7 +84,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
     session: quit,
   }),
   {
-    ...container('connection', 'client', '2.4.0', 'Container of commands about connections.', CLIENT_SUBCOMMANDS),
+    ...container('connection', 'client', '2.4.0', 'A container for client connection commands.', CLIENT_SUBCOMMANDS),
     keepsCachingChoice: true,
   },
 ];

@@ -26,7 +26,7 @@ export function watch(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const session = ctx.session!;
   const { watches } = session.server;
   for (let i = 1; i < args.count; i++) {
-    if (!watches.add(ctx, session, i)) return reply.error('OOM there is no room for another watched key');
+    if (!watches.add(ctx, session, i)) return reply.error('OOM not enough memory for another watched key');
   }
   reply.ok();
 }

@@ -54,6 +54,6 @@ export const DUMP_COMMANDS: CommandSpec[] = [
     group: 'server',
     flags: [...RESTORE.flags, 'asking'],
     docFlags: ['syscmd'],
-    summary: 'RESTORE for a slot that this node imports. MIGRATE sends it.',
+    summary: 'Internal variant of RESTORE that MIGRATE sends for a slot that this node is importing.',
   },
 ];

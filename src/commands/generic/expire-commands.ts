@@ -26,7 +26,7 @@ function setter(name: string, since: string, unit: string, isRelative: boolean):
   return command(name, since, -3, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
     summary: `Sets ${expiry(unit, isRelative)}.`,
     complexity: 'O(1)',
-    history: [['7.0.0', 'Takes the conditions `NX`, `XX`, `GT` and `LT`.']],
+    history: [['7.0.0', 'Added the conditions `NX`, `XX`, `GT` and `LT`.']],
     arguments: [
       keyArgument(),
       isRelative ? integer(unit) : { name: `unix-time-${unit}`, type: 'unix-time' },

@@ -42,7 +42,7 @@ function objectSubcommand(name: string, since: string, summary: string, run: Dat
 export const KEYS_COMMANDS: CommandSpec[] = [
   command('del', '1.0.0', -2, ['write'], [keysFrom(1, 'RM', 'delete')], {
     summary: 'Removes keys.',
-    complexity: 'O(N) for N keys, and O(M) more for each collection of M elements',
+    complexity: 'O(N) for N keys, plus O(M) for each collection of M elements',
     arguments: [manyKeys],
     tips: MULTI_SHARD_SUM,
     freesOnly: true,
@@ -59,9 +59,9 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     run: del,
   }),
   command('exists', '1.0.0', -2, ['readonly', 'fast'], [keysFrom(1, 'RO')], {
-    summary: 'Counts the keys that exist; a key that is named twice counts twice.',
+    summary: 'Counts the keys that exist; a repeated key is counted each time.',
     complexity: 'O(N) for N keys',
-    history: [['3.0.3', 'Takes several keys.']],
+    history: [['3.0.3', 'Added support for several keys.']],
     arguments: [manyKeys],
     tips: MULTI_SHARD_SUM,
     run: exists,
@@ -82,7 +82,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
   }),
   command('keys', '1.0.0', 2, ['readonly'], [], {
     summary: 'Returns all keys that match a pattern.',
-    complexity: 'O(N) in the keys of the database, for short names and patterns',
+    complexity: 'O(N) for N keys in the database, assuming short key names and patterns',
     acl: [...KEYSPACE, 'dangerous'],
     arguments: [{ name: 'pattern', type: 'pattern' }],
     tips: ['request_policy:all_shards', 'nondeterministic_output_order'],
@@ -92,9 +92,9 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     runInView: keysInView,
   }),
   command('scan', '2.8.0', -2, ['readonly'], [], {
-    summary: 'Iterates over the keys of a database, a few at a time.',
+    summary: 'Incrementally iterates over the keys of a database.',
     complexity: 'O(1) for each call, O(N) for an iteration over N keys',
-    history: [['6.0.0', 'Takes `TYPE`.']],
+    history: [['6.0.0', 'Added support for `TYPE`.']],
     arguments: [...SCAN_ARGUMENTS, option('TYPE', text('type'), '6.0.0')],
     tips: ['nondeterministic_output', 'request_policy:special', 'response_policy:special'],
     reach: 'chosen',
@@ -113,20 +113,20 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     runInView: randomkeyInView,
   }),
   command('rename', '1.0.0', 3, ['write'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'update')], {
-    summary: 'Renames a key; replaces the key that has the new name.',
+    summary: 'Renames a key, overwriting the destination if it exists.',
     complexity: 'O(1)',
     arguments: [keyArgument(), keyArgument('newkey', 1)],
     run: (ctx, args, reply) => rename(ctx, args, false, reply),
   }),
   command('renamenx', '1.0.0', 3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'insert')], {
-    summary: 'Renames a key if no key has the new name.',
+    summary: 'Renames a key only if the destination does not exist.',
     complexity: 'O(1)',
-    history: [['3.2.0', 'Equal names are no longer an error.']],
+    history: [['3.2.0', 'Identical source and destination names are no longer an error.']],
     arguments: [keyArgument(), keyArgument('newkey', 1)],
     run: (ctx, args, reply) => rename(ctx, args, true, reply),
   }),
   command('copy', '6.2.0', -3, ['write', 'denyoom'], [oneKey(1, 'RO', 'access'), oneKey(2, 'OW', 'update')], {
-    summary: 'Copies the value of a key to another key, also in another database.',
+    summary: 'Copies the value of a key to another key, optionally in another database.',
     complexity: 'O(1) for strings, O(N) for collections of N elements',
     arguments: [
       keyArgument('source'),
@@ -144,7 +144,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     otherDatabase: { key: 1, number: (args) => parseInteger(args.buf, args.starts[2], args.ends[2]) },
     run: move,
   }),
-  container('generic', 'object', '2.2.3', 'Container of commands about how values are stored.', [
+  container('generic', 'object', '2.2.3', 'A container for object introspection commands.', [
     objectSubcommand('encoding', '2.2.3', 'Returns the internal encoding of a value.', objectEncoding),
     {
       ...objectSubcommand('freq', '4.0.0', 'Returns the logarithmic LFU counter of a key.', objectFreq),
@@ -159,7 +159,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
       ...objectSubcommand(
         'version',
         'skein 0.1.0',
-        'Returns a text that changes whenever the key does.',
+        'Returns a version token that changes whenever the key changes.',
         objectVersion,
       ),
       needsWorker: true,

@@ -84,13 +84,13 @@ export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWrite
 
 export const OBJECT_HELP = [
   'ENCODING <key>',
-  '    The internal encoding of the value.',
+  '    Return the internal encoding of the value.',
   'FREQ <key>',
-  '    How often the key is used, on a logarithmic scale. Needs an LFU maxmemory policy.',
+  '    Return the logarithmic access frequency of the key. Requires an LFU maxmemory policy.',
   'IDLETIME <key>',
-  '    Seconds since the key was last used.',
+  '    Return the seconds since the key was last accessed.',
   'REFCOUNT <key>',
-  '    The number of references to the value.',
+  '    Return the number of references to the value.',
   'VERSION <key>',
-  '    A text that changes whenever the key does.',
+  '    Return a version token that changes whenever the key changes.',
 ];

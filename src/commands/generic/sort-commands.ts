@@ -44,7 +44,7 @@ const ARGUMENTS: CommandDocArgument[] = [
 
 export const SORT_COMMANDS: readonly CommandSpec[] = [
   command('sort', '1.0.0', -2, ['write', 'denyoom'], [oneKey(1, 'RO', 'access'), PATTERN_KEYS, STORE_KEY], {
-    summary: 'Sorts a list, a set or a sorted set; returns or stores the elements, or values of keys named after them.',
+    summary: 'Sorts the elements of a list, set or sorted set, and returns or stores the result.',
     complexity: COMPLEXITY,
     findKeys: sortKeys,
     readsUnnamedKeys: sortReadsUnnamedKeys,
@@ -54,7 +54,7 @@ export const SORT_COMMANDS: readonly CommandSpec[] = [
     run: (ctx, args, reply) => sort(ctx, args, true, reply),
   }),
   command('sort_ro', '7.0.0', -2, ['readonly'], [oneKey(1, 'RO', 'access'), PATTERN_KEYS], {
-    summary: 'Sorts a list, a set or a sorted set; returns the elements, or values of keys named after them.',
+    summary: 'Returns the sorted elements of a list, set or sorted set. Read-only variant of SORT.',
     complexity: COMPLEXITY,
     findKeys: sortReadKeys,
     readsUnnamedKeys: sortReadsUnnamedKeys,

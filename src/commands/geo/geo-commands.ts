@@ -22,8 +22,8 @@ import { type SearchForm, search, storingKeys } from './geo-find.ts';
 const KEY = keyArgument();
 const MEMBER = text('member');
 const MEMBERS = optional(several(MEMBER));
-const SEARCH_COMPLEXITY = 'O(N+log(M)) for N members in the cells around the shape and M members in all';
-const UPPERCASE: [string, string] = ['7.0.0', 'Takes unit names in capital letters.'];
+const SEARCH_COMPLEXITY = 'O(N+log(M)) for N members in the cells around the shape and M members in total';
+const UPPERCASE: [string, string] = ['7.0.0', 'Added support for uppercase unit names.'];
 
 const POINT = [double('longitude'), double('latitude')];
 
@@ -106,7 +106,7 @@ function radiusSearch(
   return { ...spec, deprecatedSince: '6.2.0', docFlags: ['deprecated'] };
 }
 
-const ANY_HISTORY: [string, string] = ['6.2.0', 'Takes `ANY` after `COUNT`.'];
+const ANY_HISTORY: [string, string] = ['6.2.0', 'Added `ANY` after `COUNT`.'];
 
 const GEOSEARCH: SearchForm = { source: 1, options: 2, centre: 'options', stores: 'never' };
 const GEOSEARCHSTORE: SearchForm = { source: 2, options: 3, centre: 'options', stores: 'always' };
@@ -114,14 +114,14 @@ const GEOSEARCHSTORE: SearchForm = { source: 2, options: 3, centre: 'options', s
 export const GEO_COMMANDS: readonly CommandSpec[] = [
   command('geoadd', '3.2.0', -5, STORES, [oneKey(1, 'RW', 'update')], {
     summary: 'Adds members with their longitudes and latitudes to a sorted set.',
-    complexity: 'O(log(N)) for each added member, with N members in all',
+    complexity: 'O(log(N)) for each added member, with N members in total',
     arguments: [
       KEY,
       optional(oneOf('condition', token('NX'), token('XX')), '6.2.0'),
       { name: 'change', type: 'pure-token', token: 'CH', optional: true, since: '6.2.0' },
       several(block('data', ...POINT, MEMBER)),
     ],
-    history: [['6.2.0', 'Takes `CH`, `NX` and `XX`.']],
+    history: [['6.2.0', 'Added `CH`, `NX` and `XX`.']],
     run: geoadd,
   }),
   command('geodist', '3.2.0', -4, READS, [READ_KEY], {
@@ -164,12 +164,12 @@ export const GEO_COMMANDS: readonly CommandSpec[] = [
     run: (ctx, args, reply) => search(ctx, args, GEOSEARCHSTORE, reply),
   }),
   {
-    ...radiusSearch('georadius', POINT, true, '3.2.0', 'Returns or stores the members within a distance of a place.'),
+    ...radiusSearch('georadius', POINT, true, '3.2.0', 'Returns or stores the members within a radius of a point.'),
     replacedBy: '`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument',
     history: [ANY_HISTORY, UPPERCASE],
   },
   {
-    ...radiusSearch('georadius_ro', POINT, false, '3.2.10', 'Returns the members within a distance of a place.'),
+    ...radiusSearch('georadius_ro', POINT, false, '3.2.10', 'Returns the members within a radius of a point.'),
     replacedBy: '`GEOSEARCH` with the `BYRADIUS` argument',
     history: [ANY_HISTORY],
   },

@@ -84,10 +84,10 @@ function expiryReader(name: string, isRelative: boolean, unitMs: number, summary
 
 export const HASH_COMMANDS: CommandSpec[] = [
   command('hset', '2.0.0', -4, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Sets fields of a hash to values, or creates the hash.',
+    summary: 'Sets fields of a hash. Creates the key if it does not exist.',
     complexity: PER_FIELD,
     arguments: [KEY, PAIRS],
-    history: [['4.0.0', 'Takes several fields with their values.']],
+    history: [['4.0.0', 'Accepts multiple field-value pairs.']],
     storedValues: { first: 3, step: 2 },
     run: hset,
   }),
@@ -119,10 +119,10 @@ export const HASH_COMMANDS: CommandSpec[] = [
     run: hmget,
   }),
   command('hdel', '2.0.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Deletes fields, and the key if none is left.',
+    summary: 'Deletes fields from a hash. Deletes the key if no fields remain.',
     complexity: PER_FIELD,
     arguments: [KEY, FIELDS],
-    history: [['2.4.0', 'Takes several fields.']],
+    history: [['2.4.0', 'Accepts multiple fields.']],
     freesOnly: true,
     run: hdel,
   }),
@@ -172,7 +172,7 @@ export const HASH_COMMANDS: CommandSpec[] = [
     run: (ctx, _args, reply) => replyAll(ctx, PART.both, reply),
   }),
   command('hexists', '2.0.0', 3, ['readonly', 'fast'], [oneKey(1, 'RO')], {
-    summary: 'Returns whether a hash has a field.',
+    summary: 'Returns whether a field exists in a hash.',
     complexity: 'O(1)',
     arguments: [KEY, FIELD],
     run: hexists,
@@ -200,7 +200,7 @@ export const HASH_COMMANDS: CommandSpec[] = [
   expiryReader('hexpiretime', false, 1000, 'Returns when fields expire, as Unix times in seconds.'),
   expiryReader('hpexpiretime', false, 1, 'Returns when fields expire, as Unix times in milliseconds.'),
   command('hpersist', '7.4.0', -5, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Makes fields persistent: they no longer expire.',
+    summary: 'Removes the expiry of fields.',
     complexity: PER_FIELD,
     arguments: [KEY, fieldsBlock(FIELDS)],
     run: hpersist,
@@ -214,7 +214,7 @@ export const HASH_COMMANDS: CommandSpec[] = [
     run: hgetdel,
   }),
   command('hgetex', '8.0.0', -5, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
-    summary: 'Returns the values of fields and changes when they expire.',
+    summary: 'Returns the values of fields and optionally sets or removes their expiry.',
     complexity: PER_FIELD,
     arguments: [KEY, optional(oneOf('expiration', ...LIFETIMES, token('PERSIST'))), fieldsBlock(FIELDS)],
     run: hgetex,

@@ -9,7 +9,7 @@ const command = commandFamily('hyperloglog', 'hyperloglog');
 
 export const HYPER_LOG_LOG_COMMANDS: CommandSpec[] = [
   command('pfadd', '2.8.9', -2, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'insert')], {
-    summary: 'Adds elements to a HyperLogLog, or creates it.',
+    summary: 'Adds elements to a HyperLogLog. Creates the key if it does not exist.',
     complexity: 'O(1) for each element',
     arguments: [keyArgument(), optional(several(text('element')))],
     run: pfadd,

@@ -34,7 +34,7 @@ const STOP = integer('stop');
 const COUNT = integer('count');
 const WHEREFROM = oneOf('wherefrom', token('LEFT'), token('RIGHT'));
 const WHERETO = oneOf('whereto', token('LEFT'), token('RIGHT'));
-const TO_THE_ELEMENT = 'O(N) for N elements between it and the nearer end';
+const TO_THE_ELEMENT = 'O(N) for N elements between the index and the nearer end of the list';
 
 const command = commandFamily('list', 'list');
 
@@ -44,7 +44,7 @@ function pusher(name: string, since: string, summary: string, atTail: boolean, o
     summary,
     complexity: 'O(1) for each element',
     arguments: [KEY, ELEMENTS],
-    history: [[onlyPresent ? '4.0.0' : '2.4.0', 'Takes several elements.']],
+    history: [[onlyPresent ? '4.0.0' : '2.4.0', 'Accepts multiple elements.']],
     run: (ctx, args, reply) => push(ctx, args, atTail, onlyPresent, reply),
   });
 }
@@ -55,7 +55,7 @@ function popper(name: string, summary: string, atTail: boolean): CommandSpec {
     summary,
     complexity: 'O(N) for N elements removed',
     arguments: [KEY, optional(COUNT, '6.2.0')],
-    history: [['6.2.0', 'Takes the `count` argument.']],
+    history: [['6.2.0', 'Added the `count` argument.']],
     handsOut: true,
     run: (ctx, args, reply) => pop(ctx, args, atTail, reply),
   });
@@ -74,10 +74,10 @@ export const HOW_MANY = optional(
 );
 
 export const LIST_COMMANDS: CommandSpec[] = [
-  pusher('lpush', '1.0.0', 'Adds elements at the head of a list, or creates it.', HEAD, false),
-  pusher('rpush', '1.0.0', 'Adds elements at the tail of a list, or creates it.', TAIL, false),
-  pusher('lpushx', '2.2.0', 'Adds elements at the head of a list if it exists.', HEAD, true),
-  pusher('rpushx', '2.2.0', 'Adds elements at the tail of a list if it exists.', TAIL, true),
+  pusher('lpush', '1.0.0', 'Prepends elements to a list. Creates the key if it does not exist.', HEAD, false),
+  pusher('rpush', '1.0.0', 'Appends elements to a list. Creates the key if it does not exist.', TAIL, false),
+  pusher('lpushx', '2.2.0', 'Prepends elements to a list only if the list exists.', HEAD, true),
+  pusher('rpushx', '2.2.0', 'Appends elements to a list only if the list exists.', TAIL, true),
   popper('lpop', 'Removes elements from the head of a list and returns them.', HEAD),
   popper('rpop', 'Removes elements from the tail of a list and returns them.', TAIL),
   command('llen', '1.0.0', 2, ['readonly', 'fast'], [oneKey(1, 'RO')], {
@@ -99,8 +99,8 @@ export const LIST_COMMANDS: CommandSpec[] = [
     run: lset,
   }),
   command('linsert', '2.2.0', 5, ['write', 'denyoom'], [oneKey(1, 'RW', 'insert')], {
-    summary: 'Inserts an element before or after another one.',
-    complexity: 'O(N) for N elements before the other one',
+    summary: 'Inserts an element before or after a pivot element.',
+    complexity: 'O(N) for N elements before the pivot',
     arguments: [KEY, oneOf('where', token('BEFORE'), token('AFTER')), text('pivot'), ELEMENT],
     run: linsert,
   }),
@@ -135,14 +135,14 @@ export const LIST_COMMANDS: CommandSpec[] = [
     run: lpos,
   }),
   command('lmove', '6.2.0', 5, ['write', 'denyoom'], moveKeys, {
-    summary: 'Moves an element from an end of a list to an end of another.',
+    summary: 'Pops an element from one list and pushes it to another.',
     complexity: 'O(1)',
     arguments: [...moveArguments, WHEREFROM, WHERETO],
     isQuick: true,
     run: lmove,
   }),
   command('lmovem', '8.10.0', -5, ['write', 'denyoom'], moveKeys, {
-    summary: 'Moves elements from an end of a list to an end of another.',
+    summary: 'Pops multiple elements from one list and pushes them to another.',
     complexity: 'O(N) for N elements moved',
     arguments: [...moveArguments, WHEREFROM, WHERETO, HOW_MANY],
     run: lmovem,
@@ -156,7 +156,7 @@ export const LIST_COMMANDS: CommandSpec[] = [
     run: (ctx, args, reply) => move(ctx, args, TAIL, HEAD, reply),
   }),
   command('lmpop', '7.0.0', -4, ['write', 'movablekeys'], [numberedKeys(1, 'RW', 'access', 'delete')], {
-    summary: 'Removes elements from the first of several lists that is not empty.',
+    summary: 'Removes and returns elements from the first non-empty list.',
     complexity: 'O(N+M) for N keys and M elements removed',
     arguments: [integer('numkeys'), several(KEY), oneOf('where', token('LEFT'), token('RIGHT')), COUNT_OPTION],
     handsOut: true,

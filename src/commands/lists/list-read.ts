@@ -64,7 +64,7 @@ function replyElements(lists: Lists, left: number, reply: ReplyWriter): void {
   for (;;) {
     left = replyListpack(lists.list, lists.node, lists.at, left, reply);
     if (left === 0) return;
-    if (!lists.nextNode()) throw new Error('a list ends before its last element');
+    if (!lists.nextNode()) throw new Error('the list contains fewer elements than its recorded length');
   }
 }
 

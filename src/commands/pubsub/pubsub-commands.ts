@@ -86,7 +86,7 @@ export const PUBSUB_COMMANDS: CommandSpec[] = [
     'Sends a message to the subscribers of a shard channel.',
     'O(N) for N subscribers of the channel',
   ),
-  container('pubsub', 'pubsub', '2.8.0', 'Container of commands about publish and subscribe.', [
+  container('pubsub', 'pubsub', '2.8.0', 'A container for Pub/Sub introspection commands.', [
     inspector('channels', '2.8.0', TOPIC.channel, false, 'Lists the channels with subscribers.'),
     command('numpat', '2.8.0', 2, INSPECT, [], {
       summary: 'Counts the patterns with subscribers.',

@@ -9,9 +9,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { shardOfSlot, slotOf } from '../../storage/keyspace/slot.ts';
 
-const NAME_TOO_LONG = 'ERR the name of a channel is too long';
+const NAME_TOO_LONG = 'ERR the channel name is too long';
 const MESSAGE_TOO_LONG = 'ERR the message is too long to be published';
-const NO_CAPACITY = 'OOM there is no room for another subscription';
+const NO_CAPACITY = 'OOM not enough memory for another subscription';
 
 const SUBSCRIBED = ['subscribe', 'psubscribe', 'ssubscribe'];
 const UNSUBSCRIBED = ['unsubscribe', 'punsubscribe', 'sunsubscribe'];
@@ -155,11 +155,11 @@ export function replyCounts(session: Session, args: Args, topic: number, reply: 
 
 export const PUBSUB_HELP = [
   'CHANNELS [<pattern>]',
-  '    The channels with subscribers; with a pattern, those that match it.',
+  '    List the channels that have subscribers, optionally filtered by <pattern>.',
   'NUMPAT',
-  '    The number of different patterns with subscribers.',
+  '    Return the number of distinct patterns that have subscribers.',
   'NUMSUB [<channel> ...]',
-  '    The number of subscribers of each of these channels.',
+  '    Return the number of subscribers of each channel.',
   'SHARDCHANNELS [<pattern>]',
   '    Like CHANNELS, for shard channels.',
   'SHARDNUMSUB [<shardchannel> ...]',

@@ -22,7 +22,7 @@ import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { killRunning } from './script-cache.ts';
 
 const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';
-const OUT_OF_CAPACITY = 'OOM there is no room for another library';
+const OUT_OF_CAPACITY = 'OOM not enough memory to store another library';
 
 function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void {
   const effect = ctx.effectInAll(0, words.length);
@@ -289,14 +289,14 @@ export function functionHelp(_session: Session, _args: Args, reply: ReplyWriter)
     'FLUSH [ASYNC|SYNC]',
     '    Delete all libraries.',
     'KILL',
-    '    End the running function, unless it has written.',
+    '    Terminate the running function, unless it has already modified data.',
     'LIST [LIBRARYNAME <pattern>] [WITHCODE]',
-    '    The libraries and their functions.',
+    '    List the libraries and their functions.',
     'LOAD [REPLACE] <function-code>',
     '    Load a library.',
     'RESTORE <serialized-value> [FLUSH|APPEND|REPLACE]',
-    '    Load the libraries of a dump.',
+    '    Restore libraries from a FUNCTION DUMP payload.',
     'STATS',
-    '    The running function, and the number of libraries and functions.',
+    '    Show the running function, and the number of libraries and functions.',
   ]);
 }

@@ -50,7 +50,7 @@ export function scriptFlush(session: Session, args: Args, reply: ReplyWriter): v
 export function scriptDebug(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.equalsIgnoreCase(2, 'no')) return reply.ok();
   if (args.equalsIgnoreCase(2, 'yes') || args.equalsIgnoreCase(2, 'sync')) {
-    return reply.error('ERR this version has no script debugger');
+    return reply.error('ERR the script debugger is not supported');
   }
   reply.error('ERR Use SCRIPT DEBUG YES/SYNC/NO');
 }
@@ -86,13 +86,13 @@ export const SCRIPT_HELP = [
   'DEBUG (YES|SYNC|NO)',
   '    Not supported: this version has no script debugger.',
   'EXISTS <sha1> [<sha1> ...]',
-  '    Check which of these scripts are stored.',
+  '    Check which of these scripts are in the script cache.',
   'FLUSH [ASYNC|SYNC]',
-  '    Remove all stored scripts.',
+  '    Remove all scripts from the script cache.',
   'KILL',
-  '    End the running script, unless it has written.',
+  '    Terminate the running script, unless it has already modified data.',
   'LOAD <script>',
-  '    Store a script without running it.',
+  '    Load a script into the script cache without running it.',
   'SHOW <sha1>',
-  '    The source of a stored script.',
+  '    Return the source code of a cached script.',
 ];

@@ -50,7 +50,7 @@ const ONE_SHARD = ['request_policy:all_shards', 'response_policy:one_succeeded']
  * Placeholder handler for the EVAL and FCALL commands. It is never called, because the dispatcher executes them itself.
  */
 function runElsewhere(): void {
-  throw new Error('the dispatcher did not run a script command');
+  throw new Error('script commands must be executed by the dispatcher, not by their handler');
 }
 
 function scriptRunner(name: string, since: string, what: string, first: string, notes: string | null): CommandSpec {
@@ -64,8 +64,8 @@ function scriptRunner(name: string, since: string, what: string, first: string, 
     readsOnly ? RUN_RO : RUN,
     [notes === null ? { flags: keyFlags, begin: 2, find } : { flags: keyFlags, begin: 2, find, notes }],
     {
-      summary: `Runs ${what}${readsOnly ? ', which must not write' : ''}.`,
-      complexity: 'That of the script.',
+      summary: `Runs ${what}${readsOnly ? ' in read-only mode' : ''}.`,
+      complexity: 'Depends on the script.',
       arguments: [text(first), integer('numkeys'), optional(several(keyArgument())), optional(several(text('arg')))],
       runsOnClientThread: true,
       runsScript: true,
@@ -90,22 +90,22 @@ function part(
 }
 
 const ASYNC_OR_SYNC = optional(oneOf('async', token('ASYNC'), token('SYNC')));
-const FLUSH_MODES: [string, string][] = [['6.2.0', 'The words ASYNC and SYNC.']];
+const FLUSH_MODES: [string, string][] = [['6.2.0', 'Added `ASYNC` and `SYNC`.']];
 
 const SCRIPT_PARTS: CommandSpec[] = [
-  part('flush', -2, ['noscript'], '2.6.0', 'Removes all stored scripts.', 'O(N) for N scripts', {
+  part('flush', -2, ['noscript'], '2.6.0', 'Clears the script cache.', 'O(N) for N scripts', {
     session: scriptFlush,
     tips: ALL_NODES,
     history: FLUSH_MODES,
     arguments: [{ ...ASYNC_OR_SYNC, since: '6.2.0' }],
   }),
   helpCommand('SCRIPT', '5.0.0', 'scripting', ['scripting'], SCRIPT_HELP),
-  part('exists', -3, ['noscript'], '2.6.0', 'Checks which scripts are stored.', 'O(N) for N scripts', {
+  part('exists', -3, ['noscript'], '2.6.0', 'Checks which scripts are cached.', 'O(N) for N scripts', {
     session: scriptExists,
     tips: ['request_policy:all_shards', 'response_policy:agg_logical_and'],
     arguments: [several(text('sha1'))],
   }),
-  part('show', 3, ['noscript', 'stale'], '8.0.0', 'Returns the source of a stored script.', 'O(N) for N bytes', {
+  part('show', 3, ['noscript', 'stale'], '8.0.0', 'Returns the source of a cached script.', 'O(N) for N bytes', {
     session: scriptShow,
     arguments: [text('sha1')],
   }),
@@ -113,12 +113,12 @@ const SCRIPT_PARTS: CommandSpec[] = [
     session: scriptDebug,
     arguments: [{ name: 'mode', type: 'oneof', arguments: [token('YES'), token('SYNC'), token('NO')] }],
   }),
-  part('load', 3, ['noscript', 'stale'], '2.6.0', 'Stores a script without running it.', 'O(N) for N bytes', {
+  part('load', 3, ['noscript', 'stale'], '2.6.0', 'Caches a script without running it.', 'O(N) for N bytes', {
     session: scriptLoad,
     tips: ALL_NODES,
     arguments: [text('script')],
   }),
-  part('kill', 2, ['noscript', 'allow_busy'], '2.6.0', 'Ends the running script.', 'O(1)', {
+  part('kill', 2, ['noscript', 'allow_busy'], '2.6.0', 'Terminates the running script.', 'O(1)', {
     session: (session, _args, reply) => killRunning(session, RUNS.script, reply),
     duringScript: true,
     tips: ONE_SHARD,
@@ -127,7 +127,7 @@ const SCRIPT_PARTS: CommandSpec[] = [
 
 const FUNCTION_PARTS: CommandSpec[] = [
   command('restore', '7.0.0', -3, ['write', 'denyoom', 'noscript'], [], {
-    summary: 'Loads the libraries of a dump.',
+    summary: 'Restores libraries from a FUNCTION DUMP payload.',
     complexity: 'O(N) for N functions',
     arguments: [text('serialized-value'), optional(oneOf('policy', token('FLUSH'), token('APPEND'), token('REPLACE')))],
     tips: ALL_SHARDS,
@@ -148,7 +148,7 @@ const FUNCTION_PARTS: CommandSpec[] = [
     tips: ALL_SHARDS,
     arguments: [optionalToken('REPLACE'), text('function-code')],
   }),
-  part('kill', 2, ['noscript', 'allow_busy'], '7.0.0', 'Ends the running function.', 'O(1)', {
+  part('kill', 2, ['noscript', 'allow_busy'], '7.0.0', 'Terminates the running function.', 'O(1)', {
     session: functionKill,
     duringScript: true,
     tips: ONE_SHARD,
@@ -181,10 +181,10 @@ const FUNCTION_PARTS: CommandSpec[] = [
 export const SCRIPT_COMMANDS: CommandSpec[] = [
   scriptRunner('eval', '2.6.0', 'a script', 'script', WORST),
   scriptRunner('eval_ro', '7.0.0', 'a script', 'script', WORST_RO),
-  scriptRunner('evalsha', '2.6.0', 'a stored script', 'sha1', null),
-  scriptRunner('evalsha_ro', '7.0.0', 'a stored script', 'sha1', null),
+  scriptRunner('evalsha', '2.6.0', 'a cached script', 'sha1', null),
+  scriptRunner('evalsha_ro', '7.0.0', 'a cached script', 'sha1', null),
   scriptRunner('fcall', '7.0.0', 'a function', 'function', WORST),
   scriptRunner('fcall_ro', '7.0.0', 'a function', 'function', WORST_RO),
-  container('scripting', 'script', '2.6.0', 'Container of commands about scripts.', SCRIPT_PARTS),
-  container('scripting', 'function', '7.0.0', 'Container of commands about functions.', FUNCTION_PARTS),
+  container('scripting', 'script', '2.6.0', 'A container for Lua script commands.', SCRIPT_PARTS),
+  container('scripting', 'function', '7.0.0', 'A container for function commands.', FUNCTION_PARTS),
 ];

@@ -49,7 +49,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   // Reject this combination: both `requirepass` and the other setting would defer the reply, and a command can wait for
   // only one asynchronous result.
   if (keeper !== undefined && given.some(asksAcceptor))
-    return reply.error(failed('requirepass', 'set it apart from ports, addresses and workers'));
+    return reply.error(failed('requirepass', 'set it in a separate CONFIG SET, without port, address or worker settings'));
   const logNoEffect = (name: string) =>
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
@@ -120,11 +120,11 @@ export function configRewrite(session: Session, _args: Args, reply: ReplyWriter)
 
 export const CONFIG_HELP = [
   'GET <pattern> [<pattern> ...]',
-  '    Settings whose names match, with their values.',
+  '    Return the settings that match the patterns, with their values.',
   'RESETSTAT',
-  '    Let the statistics of INFO start anew.',
+  '    Reset the statistics reported by INFO.',
   'REWRITE',
-  '    Write the present settings into the configuration file.',
+  '    Write the current settings to the configuration file.',
   'SET <directive> <value> [<directive> <value> ...]',
-  '    Change settings, all or none.',
+  '    Change settings atomically.',
 ];

@@ -36,8 +36,8 @@ function base(name: string): CommandSpec {
     acl: [],
     since: '1.0.0',
     group: 'server',
-    summary: 'Container of commands for tests and debugging.',
-    complexity: 'That of the subcommand.',
+    summary: 'A container for testing and debugging commands.',
+    complexity: 'Depends on the subcommand.',
     docFlags: ['syscmd'],
   };
 }

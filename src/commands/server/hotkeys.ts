@@ -181,11 +181,11 @@ function replyRanges(isChosen: (slot: number) => boolean, reply: ReplyWriter): v
 export const HOTKEYS_HELP = [
   'START METRICS <count> [CPU] [NET] [COUNT <keys>] [DURATION <seconds>]',
   '      [SAMPLE <ratio>] [SLOTS <count> <slot> ...]',
-  '    Begin to track the keys that take most time (CPU) or traffic (NET).',
+  '    Start tracking the keys that use the most CPU time (CPU) or network traffic (NET).',
   'STOP',
-  '    End the tracking; its results are kept.',
+  '    Stop tracking and keep the results.',
   'GET',
-  '    The results.',
+  '    Return the tracking results.',
   'RESET',
-  '    Forget them.',
+  '    Discard the tracking results.',
 ];

@@ -63,7 +63,7 @@ const SLOWLOG_SUBCOMMANDS: CommandSpec[] = [
     summary: 'Shows the newest entries of the slow log.',
     complexity: 'O(N) for N entries',
     arguments: [optional(integer('count'))],
-    history: [['4.0.0', 'Shows address and name of the client.']],
+    history: [['4.0.0', 'Added the address and name of the client.']],
     tips: ['request_policy:all_nodes', 'nondeterministic_output'],
     session: slowlogGet,
   }),
@@ -79,15 +79,15 @@ const SLOWLOG_SUBCOMMANDS: CommandSpec[] = [
 const LOG_TYPE = oneOf('type', token('SLOW'), token('LARGE-REQUEST'), token('LARGE-REPLY'));
 
 const COMMANDLOG_SUBCOMMANDS: CommandSpec[] = [
-  subcommand(SLOWLOG_FLAGS, 'get', 4, '8.1.0', 'Shows the newest entries.', 'O(N) for N entries', commandlogGet, {
+  subcommand(SLOWLOG_FLAGS, 'get', 4, '8.1.0', 'Shows the newest entries of a command log.', 'O(N) for N entries', commandlogGet, {
     arguments: [integer('count'), LOG_TYPE],
     tips: ['request_policy:all_nodes', 'nondeterministic_output'],
   }),
-  subcommand(SLOWLOG_FLAGS, 'len', 3, '8.1.0', 'Counts the entries.', 'O(1)', commandlogLen, {
+  subcommand(SLOWLOG_FLAGS, 'len', 3, '8.1.0', 'Counts the entries of a command log.', 'O(1)', commandlogLen, {
     arguments: [LOG_TYPE],
     tips: ['request_policy:all_nodes', 'response_policy:agg_sum', 'nondeterministic_output'],
   }),
-  subcommand(SLOWLOG_FLAGS, 'reset', 3, '8.1.0', 'Clears a log.', 'O(N) for N entries', commandlogReset, {
+  subcommand(SLOWLOG_FLAGS, 'reset', 3, '8.1.0', 'Clears a command log.', 'O(N) for N entries', commandlogReset, {
     arguments: [LOG_TYPE],
     tips: ON_ALL_NODES,
   }),
@@ -108,9 +108,9 @@ const HOTKEYS_START = {
 };
 
 const HOTKEYS_SUBCOMMANDS: CommandSpec[] = [
-  subcommand(HOTKEYS_FLAGS, 'start', -2, '8.6.0', 'Begins to track hot keys.', 'O(1)', hotkeysStart, HOTKEYS_START),
-  subcommand(HOTKEYS_FLAGS, 'stop', 2, '8.6.0', 'Ends the tracking of hot keys.', 'O(1)', hotkeysStop, ON_ONE_NODE),
-  subcommand(HOTKEYS_FLAGS, 'reset', 2, '8.6.0', 'Forgets the hot keys.', 'O(1)', hotkeysReset, ON_ONE_NODE),
+  subcommand(HOTKEYS_FLAGS, 'start', -2, '8.6.0', 'Starts tracking hot keys.', 'O(1)', hotkeysStart, HOTKEYS_START),
+  subcommand(HOTKEYS_FLAGS, 'stop', 2, '8.6.0', 'Stops tracking hot keys.', 'O(1)', hotkeysStop, ON_ONE_NODE),
+  subcommand(HOTKEYS_FLAGS, 'reset', 2, '8.6.0', 'Discards the tracking results.', 'O(1)', hotkeysReset, ON_ONE_NODE),
   subcommand(HOTKEYS_FLAGS, 'get', 2, '8.6.0', 'Shows the hot keys.', 'O(N) for N tracked keys', hotkeysGet, {
     tips: ['nondeterministic_output', 'request_policy:special', 'response_policy:special'],
   }),
@@ -118,10 +118,10 @@ const HOTKEYS_SUBCOMMANDS: CommandSpec[] = [
 ];
 
 const LATENCY_SUBCOMMANDS: CommandSpec[] = [
-  subcommand(LATENCY_FLAGS, 'doctor', 2, '2.8.13', 'Reports slow events, with advice.', 'O(1)', latencyDoctor, {
+  subcommand(LATENCY_FLAGS, 'doctor', 2, '2.8.13', 'Returns a latency report with advice.', 'O(1)', latencyDoctor, {
     tips: REPORT,
   }),
-  subcommand(LATENCY_FLAGS, 'graph', 3, '2.8.13', 'Draws the latencies of an event.', 'O(1)', latencyGraph, {
+  subcommand(LATENCY_FLAGS, 'graph', 3, '2.8.13', 'Returns a latency graph for an event.', 'O(1)', latencyGraph, {
     arguments: [EVENT],
     tips: REPORT,
   }),
@@ -132,12 +132,12 @@ const LATENCY_SUBCOMMANDS: CommandSpec[] = [
   subcommand(LATENCY_FLAGS, 'latest', 2, '2.8.13', 'Shows the last sample of each event.', 'O(1)', latencyLatest, {
     tips: REPORT,
   }),
-  subcommand(LATENCY_FLAGS, 'reset', -2, '2.8.13', 'Clears the samples.', 'O(1)', latencyReset, {
+  subcommand(LATENCY_FLAGS, 'reset', -2, '2.8.13', 'Clears the latency samples.', 'O(1)', latencyReset, {
     arguments: [optional(several(EVENT))],
     tips: ON_ALL_NODES,
   }),
   command('histogram', '7.0.0', -2, LATENCY_FLAGS, [], {
-    summary: 'Shows how the times of commands are distributed.',
+    summary: 'Returns cumulative latency histograms of commands.',
     complexity: 'O(N) for N commands',
     arguments: [optional(several(text('command')))],
     tips: REPORT,
@@ -147,14 +147,14 @@ const LATENCY_SUBCOMMANDS: CommandSpec[] = [
 ];
 
 export const LATENCY_COMMANDS: CommandSpec[] = [
-  container('server', 'slowlog', '2.2.12', 'Container of commands about slow commands.', SLOWLOG_SUBCOMMANDS),
+  container('server', 'slowlog', '2.2.12', 'A container for slow log commands.', SLOWLOG_SUBCOMMANDS),
   container(
     'server',
     'commandlog',
     '8.1.0',
-    'Container of commands about slow commands, large requests and large replies.',
+    'A container for the logs of slow commands, large requests and large replies.',
     COMMANDLOG_SUBCOMMANDS,
   ),
-  container('server', 'hotkeys', '8.6.0', 'Container of commands about hot keys.', HOTKEYS_SUBCOMMANDS),
-  container('server', 'latency', '2.8.13', 'Container of commands about latency.', LATENCY_SUBCOMMANDS),
+  container('server', 'hotkeys', '8.6.0', 'A container for hot key tracking commands.', HOTKEYS_SUBCOMMANDS),
+  container('server', 'latency', '2.8.13', 'A container for latency diagnostics commands.', LATENCY_SUBCOMMANDS),
 ];

@@ -44,26 +44,26 @@ export function latencyGraphText(series: LatencySeries, nowMs: number): string {
 
 const ADVICE: Record<LatencyEvent, string> = {
   command:
-    'Look at SLOWLOG GET for the commands; set slowlog-log-slower-than low enough to see them. Commands over many elements can be split: SCAN instead of KEYS, UNLINK instead of DEL, shorter ranges.',
+    'Run SLOWLOG GET to find the slow commands; lower slowlog-log-slower-than if they are not listed. Split commands that process many elements: use SCAN instead of KEYS, UNLINK instead of DEL, and shorter ranges.',
   'fast-command':
-    'Commands that should be quick were slow: very long values, or a machine that gives this process too little time. Compare with the times of other processes, and look for swapping.',
+    'Commands that are normally fast were slow. Either their values are very large, or this process gets too little CPU time. Check the CPU usage of other processes, and check for swapping.',
   'command-unblocking':
-    'Serving clients of blocking commands (such as BLPOP) took long: long elements, or many at once. Pop fewer of them at a time.',
-  'expire-cycle': 'Many keys expire at the same moment. Add a random part to their time to live.',
+    'Serving blocked clients (BLPOP and similar commands) was slow, because the elements are large or many are popped at once. Pop fewer elements at a time.',
+  'expire-cycle': 'Many keys expire at the same time. Add random jitter to their TTLs.',
   'eviction-cycle':
-    'Evicting keys at maxmemory took long. Lower maxmemory-eviction-tenacity or maxmemory-samples, or split very large values.',
-  'aof-write': 'Writing to the journal files blocks: the disk is busy or slow. Other programs should leave it alone.',
+    'Evicting keys at maxmemory was slow. Lower maxmemory-eviction-tenacity or maxmemory-samples, or split very large values.',
+  'aof-write': 'Writes to the AOF are blocking because the disk is busy or slow. Reduce disk I/O from other programs.',
   'aof-fsync-always':
-    'Syncing the journal takes long, and with appendfsync always replies wait for it. Use a faster disk, or appendfsync everysec.',
+    'AOF fsync is slow, and with appendfsync always, replies wait for it. Use a faster disk, or appendfsync everysec.',
   'aof-write-pending-fsync':
-    'Syncs are more than two seconds behind, so writes wait. Use a faster disk, or aof-strict-everysec no if a power failure may lose more.',
+    'AOF fsync is more than two seconds behind, so writes are delayed. Use a faster disk, or set aof-strict-everysec no if losing more data in a power failure is acceptable.',
   'aof-rename':
-    'Replacing the journal files in a rewrite takes long. Use a faster disk, or raise auto-aof-rewrite-min-size to rewrite less often.',
-  'log-fsync': 'Writing and syncing the consensus log takes long, and commits wait for it. Use a faster disk.',
+    'Replacing the AOF files during a rewrite is slow. Use a faster disk, or raise auto-aof-rewrite-min-size to rewrite less often.',
+  'log-fsync': 'Writing and syncing the consensus log is slow, and commits wait for it. Use a faster disk.',
   'admin-fsync':
-    'Syncing files for a save or a configuration change takes long. Use a faster disk, and BGSAVE instead of SAVE.',
+    'Syncing files for a save or a configuration change is slow. Use a faster disk, and BGSAVE instead of SAVE.',
   'active-defrag-cycle':
-    'Defragmentation works for a millisecond at a time, so the machine probably gave this process too little time. Look for swapping, or lower active-defrag-cycle-max.',
+    'Defragmentation runs for only a millisecond at a time, so this process probably got too little CPU time. Check for swapping, or lower active-defrag-cycle-max.',
 };
 
 function mean(values: readonly number[]): number {
@@ -110,5 +110,5 @@ export function latencyReport(
   }
   const lines = events.map((series, i) => `${i + 1}. ${stats(series, nowMs)}`);
   const advice = events.map(({ event }) => `- ${event}: ${ADVICE[event]}`);
-  return `${disk}Spikes of latency, by kind of event:\n\n${lines.join('\n')}\n\nAdvice:\n\n${advice.join('\n')}\n`;
+  return `${disk}Latency spikes by event:\n\n${lines.join('\n')}\n\nAdvice:\n\n${advice.join('\n')}\n`;
 }

@@ -96,16 +96,16 @@ export function latencyHistogram(session: Session, args: Args, reply: ReplyWrite
 
 export const LATENCY_HELP = [
   'DOCTOR',
-  '    A report on slow events, with advice.',
+  '    Return a latency report with advice.',
   'GRAPH <event>',
-  '    The samples of an event, drawn in characters.',
+  '    Return an ASCII graph of the latency samples of an event.',
   'HISTORY <event>',
-  '    The samples of an event: unix time and milliseconds.',
+  '    Return the samples of an event: Unix time and latency in milliseconds.',
   'LATEST',
-  '    The last sample and the highest latency of each event.',
+  '    Return the latest sample and the highest latency of each event.',
   'RESET [<event> ...]',
-  '    Clear the samples of these events (default: of all).',
+  '    Clear the samples of these events (default: all).',
   'HISTOGRAM [<command> ...]',
-  '    For these commands (default: all): the number of calls up to each time in',
+  '    Return a cumulative latency histogram for these commands (default: all), in',
   '    microseconds.',
 ];

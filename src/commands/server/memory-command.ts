@@ -28,13 +28,13 @@ export function memoryUsage(ctx: CommandContext, args: Args, reply: ReplyWriter)
 
 export const MEMORY_HELP = [
   'DOCTOR',
-  '    Problems with the memory, with advice.',
+  '    Report memory problems, with advice.',
   'MALLOC-STATS',
-  '    Blocks and pages of each shard.',
+  '    Show allocator statistics for each shard.',
   'PURGE',
-  '    Return free pages to the system. This needs Node.js 26 on Linux.',
+  '    Return free pages to the operating system. Requires Node.js 26 on Linux.',
   'STATS',
-  '    Memory usage by purpose.',
+  '    Show a breakdown of memory usage.',
   'USAGE <key> [SAMPLES <count>]',
-  '    Bytes used by a key and its value.',
+  '    Return the bytes used by a key and its value.',
 ];

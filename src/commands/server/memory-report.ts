@@ -117,25 +117,25 @@ export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter):
   const findings: string[] = [];
   const { usedBytes: used, peak, dataBytes, slabFreeBytes, dirtyBytes } = stats;
   if (used < LITTLE_BYTES) {
-    findings.push('There is so little data that its memory says nothing yet. Ask again when there is more.');
+    findings.push('This instance holds so little data that memory problems cannot be detected. Try again when it holds more.');
   } else {
     if (peak > used * HIGH_PEAK_RATIO && dirtyBytes > LITTLE_BYTES) {
       const fate =
         pageDiscarder() === null
-          ? 'They are used again when data grows. Returning them to the system needs Node.js 26 on Linux.'
-          : 'They go back to the system within seconds, or at once with MEMORY PURGE.';
-      findings.push(`Peak: at some time there was much more data than now, and free pages are resident. ${fate}`);
+          ? 'They are reused when the data set grows. Returning them to the operating system requires Node.js 26 on Linux.'
+          : 'They are returned to the operating system within seconds, or immediately by MEMORY PURGE.';
+      findings.push(`Peak: memory usage was much higher in the past, and the freed pages are still resident. ${fate}`);
     }
     if (dataBytes + slabFreeBytes > dataBytes * HIGH_FRAGMENTATION_RATIO && slabFreeBytes > LITTLE_BYTES)
       findings.push(
-        'Fragmentation: much of the pages that hold data is free. New values of about the same size fill them.',
+        'Fragmentation: the pages that hold data contain a lot of free space. New values of a similar size will reuse it.',
       );
     if (stats.clientCount > 0 && stats.clients / stats.clientCount > MANY_CLIENT_BYTES) {
       findings.push(
-        'Clients: the connections hold many bytes each, because of long pipelines or of readers that are slow. CLIENT LIST shows which.',
+        'Clients: connection buffers are large on average, because of long pipelines or slow readers. Run CLIENT LIST to find these clients.',
       );
     }
-    if (findings.length === 0) findings.push('Nothing about the memory is out of the ordinary.');
+    if (findings.length === 0) findings.push('Nothing unusual was found in the memory usage.');
   }
   reply.verbatim(`${[...findings, residentParts(stats)].join('\n')}\n`, 'txt');
 }

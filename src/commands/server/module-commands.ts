@@ -36,7 +36,7 @@ const PATH = text('path');
 const ARG = text('arg');
 
 export const MODULE_COMMANDS: CommandSpec[] = [
-  container('server', 'module', '4.0.0', 'Container of commands about native modules.', [
+  container('server', 'module', '4.0.0', 'A container for module commands.', [
     command('list', '4.0.0', 2, ['admin', 'noscript'], 'Lists the loaded modules.', moduleList, {
       tips: ['nondeterministic_output_order'],
     }),
@@ -53,6 +53,6 @@ export const MODULE_COMMANDS: CommandSpec[] = [
     command('unload', '4.0.0', 3, CHANGES, 'Unloads a module.', moduleUnload, {
       arguments: [text('name')],
     }),
-    helpCommand('MODULE', '5.0.0', 'server', [], ['LIST', '    The modules whose commands are built in.']),
+    helpCommand('MODULE', '5.0.0', 'server', [], ['LIST', '    List the built-in modules.']),
   ]),
 ];

@@ -51,8 +51,8 @@ function flushCommand(name: string, summary: string, complexity: string, run: Co
     complexity,
     acl: ['keyspace', 'dangerous'],
     history: [
-      ['4.0.0', 'Takes `ASYNC`.'],
-      ['6.2.0', 'Takes `SYNC`.'],
+      ['4.0.0', 'Added `ASYNC`.'],
+      ['6.2.0', 'Added `SYNC`.'],
     ],
     arguments: [FLUSH_MODE],
     tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
@@ -87,17 +87,17 @@ const PER_PARAMETER = 'O(N) for N parameters';
 const CONFIG_SUBCOMMANDS: CommandSpec[] = [
   configSubcommand('get', -3, '2.0.0', 'Shows settings by name or pattern.', PER_PARAMETER, configGetCommand, {
     arguments: [several(text('parameter'))],
-    history: [['7.0.0', 'Takes several patterns.']],
+    history: [['7.0.0', 'Accepts multiple patterns.']],
   }),
-  configSubcommand('set', -4, '2.0.0', 'Changes settings, all or none.', PER_PARAMETER, configSetCommand, {
+  configSubcommand('set', -4, '2.0.0', 'Changes settings atomically.', PER_PARAMETER, configSetCommand, {
     arguments: [several(block('data', text('parameter'), text('value')))],
-    history: [['7.0.0', 'Takes several pairs.']],
+    history: [['7.0.0', 'Accepts multiple pairs.']],
     tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
   }),
   configSubcommand('resetstat', 2, '2.0.0', 'Resets the statistics.', 'O(1)', configResetstat, {
     tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
   }),
-  configSubcommand('rewrite', 2, '2.8.0', 'Writes the settings into the configuration file.', 'O(1)', configRewrite, {
+  configSubcommand('rewrite', 2, '2.8.0', 'Writes the settings to the configuration file.', 'O(1)', configRewrite, {
     tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
   }),
   helpCommand('CONFIG', '5.0.0', 'server', [], CONFIG_HELP),
@@ -152,8 +152,8 @@ const COMMAND_SUBCOMMANDS: CommandSpec[] = [
       ),
     ],
   }),
-  getkeysSubcommand('getkeys', '2.8.13', false, 'Finds the keys in a full command.'),
-  getkeysSubcommand('getkeysandflags', '7.0.0', true, 'Finds the keys in a full command, and how it uses them.'),
+  getkeysSubcommand('getkeys', '2.8.13', false, 'Returns the keys in a full command.'),
+  getkeysSubcommand('getkeysandflags', '7.0.0', true, 'Returns the keys in a full command, with their access flags.'),
   helpCommand('COMMAND', '5.0.0', 'server', ['connection'], COMMAND_HELP),
 ];
 
@@ -174,7 +174,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     databases: 'all',
   },
   command('swapdb', '4.0.0', 3, ['write', 'fast'], [], {
-    summary: 'Exchanges two databases.',
+    summary: 'Swaps two databases.',
     complexity: 'O(N) for N clients that watch or wait for keys of these databases',
     acl: ['keyspace', 'dangerous'],
     arguments: [integer('index1'), integer('index2')],
@@ -187,7 +187,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     summary: 'Shows information and statistics about the server.',
     complexity: 'O(1)',
     acl: ['dangerous'],
-    history: [['7.0.0', 'Takes several sections.']],
+    history: [['7.0.0', 'Accepts multiple sections.']],
     arguments: [optional(several(text('section')))],
     tips: REPORT_TIPS,
     session: info,
@@ -201,7 +201,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     tips: NONDETERMINISTIC,
     session: keyShard,
   }),
-  container('server', 'config', '2.0.0', 'Container of commands about settings.', CONFIG_SUBCOMMANDS),
+  container('server', 'config', '2.0.0', 'A container for server configuration commands.', CONFIG_SUBCOMMANDS),
   command('command', '2.8.13', -1, ANY_STATE, [], {
     summary: 'Shows the properties of all commands.',
     complexity: 'O(N) for N commands',
@@ -217,19 +217,19 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     session: time,
   }),
   command('save', '1.0.0', 1, ['admin', 'noscript', 'no_async_loading', 'no_multi'], [], {
-    summary: 'Writes a snapshot to the RDB file and replies at the end.',
+    summary: 'Saves a snapshot to the RDB file and replies when it is complete.',
     complexity: 'O(N) for N keys in all databases',
     session: (session) => session.server.control.ask(session, { kind: 'save', how: 'save' }),
   }),
   command('bgsave', '1.0.0', -1, ['admin', 'noscript', 'no_async_loading'], [], {
-    summary: 'Starts to write a snapshot to the RDB file.',
+    summary: 'Saves a snapshot to the RDB file in the background.',
     complexity: 'O(1)',
     history: [['3.2.2', 'Added the `SCHEDULE` option.']],
     arguments: [optionalToken('SCHEDULE', '3.2.2')],
     session: bgsave,
   }),
   command('bgrewriteaof', '1.0.0', 1, ['admin', 'noscript', 'no_async_loading'], [], {
-    summary: 'Starts to rewrite the append-only files, which makes them shorter.',
+    summary: 'Rewrites the append-only files in the background to compact them.',
     complexity: 'O(1)',
     session: (session) => session.server.control.ask(session, { kind: 'save', how: 'rewrite' }),
   }),
@@ -241,7 +241,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     session: lastsave,
   }),
   command('monitor', '1.0.0', 1, ['admin', 'noscript', 'loading', 'stale'], [], {
-    summary: 'Shows all commands that the server runs.',
+    summary: 'Streams every command that the server executes.',
     complexity: 'O(1), and O(N) for N monitoring clients with each later command',
     session: monitor,
   }),
@@ -252,9 +252,9 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     session: lolwut,
   }),
   command('shutdown', '1.0.0', -1, ['admin', 'noscript', 'loading', 'stale', 'no_multi', 'allow_busy'], [], {
-    summary: 'Saves the data and ends the server.',
+    summary: 'Saves the data and shuts down the server.',
     complexity: 'O(N) for N keys when a snapshot is written, otherwise O(1)',
-    history: [['7.0.0', 'Takes `NOW`, `FORCE` and `ABORT`.']],
+    history: [['7.0.0', 'Added `NOW`, `FORCE` and `ABORT`.']],
     arguments: [
       optional(oneOf('save-selector', token('NOSAVE'), token('SAVE'))),
       optionalToken('NOW', '7.0.0'),
@@ -264,23 +264,23 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     duringScript: true,
     session: shutdown,
   }),
-  container('server', 'memory', '4.0.0', 'Container of commands about memory.', [
+  container('server', 'memory', '4.0.0', 'A container for memory diagnostics commands.', [
     command('usage', '4.0.0', -3, ['readonly'], [oneKey(2, 'RO')], {
       summary: 'Returns the memory usage of a key in bytes.',
       complexity: 'O(N) for N samples',
       arguments: [keyArgument(), option('SAMPLES', integer('count'))],
       run: memoryUsage,
     }),
-    memoryReport('stats', 'Shows memory usage by purpose.', memoryStats),
-    memoryReport('doctor', 'Reports problems with the memory.', memoryDoctor),
+    memoryReport('stats', 'Shows a breakdown of memory usage.', memoryStats),
+    memoryReport('doctor', 'Reports memory problems.', memoryDoctor),
     command('malloc-stats', '4.0.0', 2, [], [], {
-      summary: 'Shows the blocks and pages of the shards.',
+      summary: 'Shows allocator statistics for each shard.',
       complexity: 'O(N) for N shards',
       tips: REPORT_TIPS,
       session: memoryMallocStats,
     }),
     command('purge', '4.0.0', 2, [], [], {
-      summary: 'Returns free pages to the system.',
+      summary: 'Returns free pages to the operating system.',
       complexity: 'O(1)',
       tips: PURGE_TIPS,
       session: memoryPurge,

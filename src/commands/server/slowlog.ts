@@ -75,21 +75,21 @@ export function commandlogReset(session: Session, args: Args, reply: ReplyWriter
 
 export const COMMANDLOG_HELP = [
   'GET <count> <type>',
-  '    The newest entries (-1: all): id, unix time, microseconds or bytes,',
+  '    Return the newest entries (-1: all): ID, Unix time, microseconds or bytes,',
   '    arguments, address and name of the client.',
   'LEN <type>',
-  '    How many entries there are.',
+  '    Return the number of entries.',
   'RESET <type>',
-  '    Forget all entries.',
+  '    Delete all entries.',
   'Types are SLOW, LARGE-REQUEST and LARGE-REPLY.',
 ];
 
 export const SLOWLOG_HELP = [
   'GET [<count>]',
-  '    The newest entries (default: 10, -1: all): id, unix time, microseconds,',
+  '    Return the newest entries (default: 10, -1: all): ID, Unix time, microseconds,',
   '    arguments, address and name of the client.',
   'LEN',
-  '    How many entries there are.',
+  '    Return the number of entries.',
   'RESET',
-  '    Forget all entries.',
+  '    Delete all entries.',
 ];

@@ -42,7 +42,7 @@ const DESTINATION = keyArgument('destination', 0);
 const SOURCES = several(keyArgument('key', 1));
 const ANY_ORDER = ['nondeterministic_output_order'];
 const PER_MEMBER = 'O(1) for each member argument';
-const ALL_MEMBERS = 'O(N) for N members in all sets together';
+const ALL_MEMBERS = 'O(N) for N members in all sets';
 const INTERSECTION = 'O(N*M) at worst: N members in the smallest set, M sets';
 
 const command = commandFamily('set', 'set');
@@ -53,17 +53,17 @@ const inspectKey: KeySpec[] = [oneKey(1, 'RO')];
 
 const WRITERS: CommandSpec[] = [
   command('sadd', '1.0.0', -3, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'insert')], {
-    summary: 'Adds members to a set, or creates it.',
+    summary: 'Adds members to a set. Creates the key if it does not exist.',
     complexity: PER_MEMBER,
     arguments: [KEY, MEMBERS],
-    history: [['2.4.0', 'Takes several members.']],
+    history: [['2.4.0', 'Accepts multiple members.']],
     run: sadd,
   }),
   command('srem', '1.0.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Removes members from a set, and the key if none is left.',
+    summary: 'Removes members from a set. Deletes the key if no members remain.',
     complexity: PER_MEMBER,
     arguments: [KEY, MEMBERS],
-    history: [['2.4.0', 'Takes several members.']],
+    history: [['2.4.0', 'Accepts multiple members.']],
     run: srem,
   }),
   command('smove', '1.0.0', 4, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'RW', 'insert')], {
@@ -77,7 +77,7 @@ const WRITERS: CommandSpec[] = [
     complexity: 'O(N) for N members removed',
     arguments: [KEY, optional(integer('count'), '3.2.0')],
     tips: NONDETERMINISTIC,
-    history: [['3.2.0', 'Takes a count.']],
+    history: [['3.2.0', 'Added the `count` argument.']],
     handsOut: true,
     run: spop,
   }),
@@ -85,13 +85,13 @@ const WRITERS: CommandSpec[] = [
 
 const READERS: CommandSpec[] = [
   command('sismember', '1.0.0', 3, ['readonly', 'fast'], inspectKey, {
-    summary: 'Returns whether a set has a member.',
+    summary: 'Returns whether a member belongs to a set.',
     complexity: 'O(1)',
     arguments: [KEY, MEMBER],
     run: sismember,
   }),
   command('smismember', '6.2.0', -3, ['readonly', 'fast'], readKey, {
-    summary: 'Returns for several members whether a set has them.',
+    summary: 'Returns whether each of the given members belongs to a set.',
     complexity: PER_MEMBER,
     arguments: [KEY, MEMBERS],
     run: smismember,
@@ -111,10 +111,10 @@ const READERS: CommandSpec[] = [
   }),
   command('srandmember', '1.0.0', -2, ['readonly'], readKey, {
     summary: 'Returns random members of a set.',
-    complexity: 'O(N) for N members returned, at worst of the set',
+    complexity: 'O(N) for N members returned; at worst, linear in the size of the set',
     arguments: [KEY, optional(integer('count'), '2.6.0')],
     tips: NONDETERMINISTIC,
-    history: [['2.6.0', 'Takes a count.']],
+    history: [['2.6.0', 'Added the `count` argument.']],
     run: srandmember,
   }),
   command('sscan', '2.8.0', -3, ['readonly'], readKey, {
@@ -186,16 +186,16 @@ const COMBINERS: CommandSpec[] = [
     sunioncard,
   ),
   storer('sunionstore', 'OW', 'Stores the members that are in any of the sets.', ALL_MEMBERS, sunionstore),
-  combiner('sdiff', 'Returns the members of the first set that are in no other.', ALL_MEMBERS, sdiff),
+  combiner('sdiff', 'Returns the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiff),
   counter(
     'sdiffcard',
     '8.10.0',
-    'Counts the members of the first set that are in no other.',
+    'Counts the members of the first set that are in none of the other sets.',
     ALL_MEMBERS,
     [],
     sdiffcard,
   ),
-  storer('sdiffstore', 'OW', 'Stores the members of the first set that are in no other.', ALL_MEMBERS, sdiffstore),
+  storer('sdiffstore', 'OW', 'Stores the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiffstore),
 ];
 
 export const SET_COMMANDS: readonly CommandSpec[] = [...WRITERS, ...READERS, ...COMBINERS];

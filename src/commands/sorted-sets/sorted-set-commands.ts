@@ -49,7 +49,7 @@ const command = commandFamily('sorted-set', 'sortedset');
 
 const CHANGERS: CommandSpec[] = [
   command('zadd', '1.2.0', -4, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Adds members, or updates their scores; creates the key if needed.',
+    summary: 'Adds members to a sorted set, or updates their scores. Creates the key if it does not exist.',
     complexity: 'O(log(N)) for each pair, with N members',
     arguments: [
       KEY,
@@ -60,23 +60,23 @@ const CHANGERS: CommandSpec[] = [
       several(block('data', double('score'), MEMBER)),
     ],
     history: [
-      ['2.4.0', 'Takes several pairs.'],
-      ['3.0.2', 'Takes `XX`, `NX`, `CH` and `INCR`.'],
-      ['6.2.0', 'Takes `GT` and `LT`.'],
+      ['2.4.0', 'Accepts multiple pairs.'],
+      ['3.0.2', 'Added `XX`, `NX`, `CH` and `INCR`.'],
+      ['6.2.0', 'Added `GT` and `LT`.'],
     ],
     run: zadd,
   }),
   command('zincrby', '1.2.0', 4, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
-    summary: 'Adds to the score of a member; a new member starts at 0.',
+    summary: 'Increments the score of a member. A new member starts at 0.',
     complexity: LOG,
     arguments: [KEY, integer('increment'), MEMBER],
     run: (ctx, args, reply) => addPairs(ctx, args, 2, ADD_FLAG.increment, reply),
   }),
   command('zrem', '1.2.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Removes members; the key is removed with the last one.',
+    summary: 'Removes members from a sorted set. Deletes the key if no members remain.',
     complexity: 'O(M*log(N)) for M arguments and N members',
     arguments: [KEY, MEMBERS],
-    history: [['2.4.0', 'Takes several members.']],
+    history: [['2.4.0', 'Accepts multiple members.']],
     freesOnly: true,
     run: zrem,
   }),
@@ -95,8 +95,8 @@ const REMOVERS: CommandSpec[] = [
   popper('zpopmin', false),
   popper('zpopmax', true),
   command('zmpop', '7.0.0', -4, ['write'], [numberedKeys(1, 'RW', 'access', 'delete')], {
-    summary: 'Removes and returns the members with the lowest or highest scores of the first sorted set that exists.',
-    complexity: 'O(K)+O(M*log(N)) for K keys, M removed members and N members of their set',
+    summary: 'Removes and returns the members with the lowest or highest scores from the first non-empty sorted set.',
+    complexity: 'O(K)+O(M*log(N)) for K keys, M removed members and N members in the sorted set',
     arguments: [integer('numkeys'), several(KEY), oneOf('where', token('MIN'), token('MAX')), COUNT_OPTION],
     handsOut: true,
     run: zmpop,
@@ -126,7 +126,7 @@ function popper(name: string, isMax: boolean): CommandSpec {
 
 const READERS: CommandSpec[] = [
   command('zcard', '1.2.0', 2, ['readonly', 'fast'], [oneKey(1, 'RO')], {
-    summary: 'Returns how many members a sorted set has.',
+    summary: 'Returns the number of members in a sorted set.',
     complexity: 'O(1)',
     arguments: [KEY],
     run: zcard,
@@ -165,7 +165,7 @@ const READERS: CommandSpec[] = [
     run: zrandmember,
   }),
   command('zscan', '2.8.0', -3, ['readonly'], [oneKey(1, 'RO', 'access')], {
-    summary: 'Iterates over the members of a sorted set, a few at a time.',
+    summary: 'Incrementally iterates over the members of a sorted set.',
     complexity: 'O(1) for each call, O(N) for an iteration over N members',
     arguments: [KEY, ...SCAN_ARGUMENTS, optionalToken('NOSCORES')],
     tips: NONDETERMINISTIC,
@@ -178,7 +178,7 @@ function ranker(name: string, isReversed: boolean): CommandSpec {
     summary: `Returns the rank of a member, counted from the ${isReversed ? 'highest' : 'lowest'} score.`,
     complexity: LOG,
     arguments: [KEY, MEMBER, optionalToken('WITHSCORE')],
-    history: [['7.2.0', 'Takes `WITHSCORE`.']],
+    history: [['7.2.0', 'Added `WITHSCORE`.']],
     run: (ctx, args, reply) => zrank(ctx, args, isReversed, reply),
   });
 }
@@ -208,8 +208,8 @@ const SCORE_RANGE = [double('min'), double('max'), optionalToken('WITHSCORES', '
 
 const RANGES: CommandSpec[] = [
   ranger('zrange', '1.2.0', BY.open, DIRECTION.open, [text('start'), text('stop'), ...RANGE_OPTIONS], {
-    summary: 'Returns the members in a range of ranks, scores or names.',
-    history: [['6.2.0', 'Takes `REV`, `BYSCORE`, `BYLEX` and `LIMIT`.']],
+    summary: 'Returns a range of members by rank, score or lexicographical order.',
+    history: [['6.2.0', 'Added `REV`, `BYSCORE`, `BYLEX` and `LIMIT`.']],
   }),
   command('zrangestore', '6.2.0', -5, ['write', 'denyoom'], [oneKey(1, 'OW', 'update'), oneKey(2, 'RO', 'access')], {
     summary: 'Stores a range of a sorted set in another key.',
@@ -227,7 +227,7 @@ const RANGES: CommandSpec[] = [
   }),
   ranger('zrangebyscore', '1.0.5', BY.score, DIRECTION.forward, SCORE_RANGE, {
     summary: 'Returns the members with scores in a range.',
-    history: [['2.0.0', 'Takes `WITHSCORES`.']],
+    history: [['2.0.0', 'Added `WITHSCORES`.']],
     ...deprecated('6.2.0', '`ZRANGE` with the `BYSCORE` argument'),
   }),
   ranger(
@@ -247,7 +247,7 @@ const RANGES: CommandSpec[] = [
     ...deprecated('6.2.0', '`ZRANGE` with the `BYLEX` argument'),
   }),
   ranger('zrevrangebylex', '2.8.9', BY.lex, DIRECTION.reverse, [text('max'), text('min'), limit()], {
-    summary: 'As ZRANGEBYLEX, in reverse order.',
+    summary: 'Returns the members in a lexicographical range, in reverse order.',
     ...deprecated('6.2.0', '`ZRANGE` with the `REV` and `BYLEX` arguments'),
   }),
   ranger('zrevrange', '1.2.0', BY.rank, DIRECTION.reverse, [integer('start'), integer('stop'), WITHSCORES], {
@@ -312,16 +312,16 @@ const COMBINATIONS: CommandSpec[] = [
   combiner(
     'zinter',
     '6.2.0',
-    'Returns the members that all inputs have.',
+    'Returns the intersection of sorted sets.',
     INTER_COMPLEXITY,
     [...WEIGHED, WITHSCORES],
     inter,
   ),
-  combiner('zdiff', '6.2.0', 'Returns the members that only the first input has.', DIFF_COMPLEXITY, [WITHSCORES], diff),
-  combiner('zintercard', '7.0.0', 'Counts the members that all inputs have.', INTER_COMPLEXITY, [LIMIT], inter, true),
+  combiner('zdiff', '6.2.0', 'Returns the difference of sorted sets.', DIFF_COMPLEXITY, [WITHSCORES], diff),
+  combiner('zintercard', '7.0.0', 'Counts the members in the intersection of sorted sets.', INTER_COMPLEXITY, [LIMIT], inter, true),
   storer('zunionstore', '2.0.0', 'Stores the union of sorted sets.', UNION_COMPLEXITY, WEIGHED, union),
-  storer('zinterstore', '2.0.0', 'Stores the members that all inputs have.', INTER_COMPLEXITY, WEIGHED, inter),
-  storer('zdiffstore', '6.2.0', 'Stores the members that only the first input has.', DIFF_COMPLEXITY, [], diff),
+  storer('zinterstore', '2.0.0', 'Stores the intersection of sorted sets.', INTER_COMPLEXITY, WEIGHED, inter),
+  storer('zdiffstore', '6.2.0', 'Stores the difference of sorted sets.', DIFF_COMPLEXITY, [], diff),
 ];
 
 export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [

@@ -61,7 +61,7 @@ function rangeCommand(name: string, isReversed: boolean, summary: string): Comma
   return command(name, '5.0.0', -4, ['readonly'], [oneKey(1, 'RO', 'access')], {
     summary,
     complexity: 'O(N) for N returned entries',
-    history: [['6.2.0', 'Ends may be exclusive.']],
+    history: [['6.2.0', 'Added exclusive ranges.']],
     arguments: [keyArgument(), ...(isReversed ? ends.reverse() : ends), COUNT_OPTION],
     run: (ctx, args, reply) => xrange(ctx, args, isReversed, reply),
   });
@@ -72,10 +72,10 @@ export const STREAM_COMMANDS: CommandSpec[] = [
     summary: 'Appends an entry to a stream; creates the stream if needed.',
     complexity: 'O(1) for the entry, O(N) for N trimmed entries',
     history: [
-      ['6.2.0', '`NOMKSTREAM`, `MINID` and `LIMIT`.'],
-      ['7.0.0', 'Ids of the form `<ms>-*`.'],
-      ['8.2.0', '`KEEPREF`, `DELREF` and `ACKED`.'],
-      ['8.6.0', '`IDMP` and `IDMPAUTO`.'],
+      ['6.2.0', 'Added `NOMKSTREAM`, `MINID` and `LIMIT`.'],
+      ['7.0.0', 'Added IDs of the form `<ms>-*`.'],
+      ['8.2.0', 'Added `KEEPREF`, `DELREF` and `ACKED`.'],
+      ['8.6.0', 'Added `IDMP` and `IDMPAUTO`.'],
     ],
     arguments: [
       keyArgument(),
@@ -98,19 +98,19 @@ export const STREAM_COMMANDS: CommandSpec[] = [
   rangeCommand('xrange', false, 'Returns the entries of a stream between two ids.'),
   rangeCommand('xrevrange', true, 'Returns the entries of a stream between two ids, newest first.'),
   command('xdel', '5.0.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Deletes entries of a stream by their ids; returns how many existed.',
+    summary: 'Deletes stream entries by ID and returns the number deleted.',
     complexity: 'O(1) for each id',
     arguments: [keyArgument(), several(ID)],
     run: xdel,
   }),
   command('xdelex', '8.2.0', -5, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Deletes entries of a stream by their ids, and says for each what has become of it.',
+    summary: 'Deletes stream entries by ID and returns a status code for each ID.',
     complexity: 'O(M) for each id and M groups',
     arguments: [keyArgument(), REFERENCES, IDS],
     run: xdelex,
   }),
   command('xcfgset', '8.6.0', -2, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Sets for how long a stream remembers ids of idempotent producers, and how many.',
+    summary: 'Sets how long a stream retains the IDs of idempotent producers, and how many it retains.',
     complexity: 'O(1)',
     arguments: [
       keyArgument(),
@@ -120,17 +120,17 @@ export const STREAM_COMMANDS: CommandSpec[] = [
     run: xcfgset,
   }),
   command('xidmprecord', '8.6.2', 5, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Notes under which id an idempotent producer has added an entry; for journals.',
+    summary: 'Internal command that records the idempotent ID of a stream entry in the AOF.',
     complexity: 'O(1)',
     arguments: [keyArgument(), PRODUCER, text('iid'), text('stream-id')],
     run: xidmprecord,
   }),
   command('xtrim', '5.0.0', -4, ['write'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Deletes the oldest entries of a stream, down to a length or up to an id.',
-    complexity: 'O(N) for N deleted entries, most of them many at a time',
+    summary: 'Trims a stream to a maximum length or a minimum ID.',
+    complexity: 'O(N) for N deleted entries, most of which are deleted in bulk',
     history: [
-      ['6.2.0', '`MINID` and `LIMIT`.'],
-      ['8.2.0', '`KEEPREF`, `DELREF` and `ACKED`.'],
+      ['6.2.0', 'Added `MINID` and `LIMIT`.'],
+      ['8.2.0', 'Added `KEEPREF`, `DELREF` and `ACKED`.'],
     ],
     arguments: [keyArgument(), TRIM, REFERENCES],
     tips: NONDETERMINISTIC,
@@ -139,7 +139,7 @@ export const STREAM_COMMANDS: CommandSpec[] = [
   command('xsetid', '5.0.0', -3, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'update')], {
     summary: 'Sets the last id and the counters of a stream; for replication.',
     complexity: 'O(1)',
-    history: [['7.0.0', '`ENTRIESADDED` and `MAXDELETEDID`.']],
+    history: [['7.0.0', 'Added `ENTRIESADDED` and `MAXDELETEDID`.']],
     arguments: [
       keyArgument(),
       text('last-id'),
@@ -149,7 +149,7 @@ export const STREAM_COMMANDS: CommandSpec[] = [
     run: xsetid,
   }),
   command('xread', '5.0.0', -4, ['readonly', 'blocking'], [{ ...STREAM_KEYS, begin: 1 }], {
-    summary: 'Returns the entries of streams after given ids; can wait for new ones.',
+    summary: 'Returns the stream entries after the given IDs. Optionally blocks until an entry is available.',
     complexity: 'O(N) for N returned entries',
     findKeys: (args, out) => findStreamKeys(args, false, out),
     arguments: [

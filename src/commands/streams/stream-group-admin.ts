@@ -155,11 +155,11 @@ export function xgroupDelConsumer(ctx: CommandContext, args: Args, reply: ReplyW
 
 export const XGROUP_HELP = [
   'CREATE <key> <groupname> <id|$> [option]',
-  '    Create a group that reads after an id. Options:',
+  '    Create a consumer group that starts reading after an ID. Options:',
   '    * MKSTREAM',
   '      Create the stream if needed.',
   '    * ENTRIESREAD <count>',
-  '      How many entries the group has read.',
+  '      Set the entries-read counter of the group.',
   'CREATECONSUMER <key> <groupname> <consumer>',
   '    Create a consumer in a group.',
   'DELCONSUMER <key> <groupname> <consumer>',
@@ -167,5 +167,5 @@ export const XGROUP_HELP = [
   'DESTROY <key> <groupname>',
   '    Remove a group.',
   'SETID <key> <groupname> <id|$> [ENTRIESREAD <count>]',
-  '    Set the id after which a group reads.',
+  '    Set the last delivered ID of a group.',
 ];

@@ -55,22 +55,22 @@ const ENTRIES_READ: CommandDocArgument = {
 
 const XGROUP_SUBCOMMANDS: CommandSpec[] = [
   command('create', '5.0.0', -5, ['write', 'denyoom'], [oneKey(2, 'RW', 'insert')], {
-    summary: 'Creates a group that reads a stream after an id.',
+    summary: 'Creates a consumer group that starts reading after an ID.',
     complexity: 'O(1)',
-    history: [['7.0.0', '`ENTRIESREAD`.']],
+    history: [['7.0.0', 'Added `ENTRIESREAD`.']],
     arguments: [keyArgument(), GROUP, ID_OR_LAST, optionalToken('MKSTREAM'), ENTRIES_READ],
     run: xgroupCreate,
   }),
   command('setid', '5.0.0', -5, ['write'], [oneKey(2, 'RW', 'update')], {
-    summary: 'Sets the id after which a group reads.',
+    summary: 'Sets the last delivered ID of a consumer group.',
     complexity: 'O(1)',
-    history: [['7.0.0', '`ENTRIESREAD`.']],
+    history: [['7.0.0', 'Added `ENTRIESREAD`.']],
     arguments: [keyArgument(), GROUP, ID_OR_LAST, ENTRIES_READ],
     run: xgroupSetid,
   }),
   command('destroy', '5.0.0', 4, ['write'], [oneKey(2, 'RW', 'delete')], {
-    summary: 'Removes a group.',
-    complexity: 'O(1); its memory is freed in steps',
+    summary: 'Removes a consumer group.',
+    complexity: 'O(1); its memory is freed incrementally',
     arguments: [keyArgument(), GROUP],
     run: xgroupDestroy,
   }),
@@ -94,11 +94,11 @@ const XINFO_SUBCOMMANDS: CommandSpec[] = [
     summary: 'Shows details of a stream.',
     complexity: 'O(N) for the nodes of the stream',
     history: [
-      ['6.0.0', '`FULL`.'],
-      ['7.0.0', 'Fields `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read`, `lag`.'],
-      ['7.2.0', 'Field `active-time`; `seen-time` is the time of the last attempt.'],
-      ['8.6.0', 'Settings and numbers of idempotent producers.'],
-      ['8.8.0', 'Field `nacked-count` of groups.'],
+      ['6.0.0', 'Added `FULL`.'],
+      ['7.0.0', 'Added fields `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read`, `lag`.'],
+      ['7.2.0', 'Added field `active-time`; `seen-time` is the time of the last attempt.'],
+      ['8.6.0', 'Added settings and statistics of idempotent producers.'],
+      ['8.8.0', 'Added field `nacked-count` of groups.'],
     ],
     arguments: [keyArgument(), optional(block('full-block', token('FULL'), COUNT_OPTION))],
     run: xinfoStream,
@@ -106,14 +106,14 @@ const XINFO_SUBCOMMANDS: CommandSpec[] = [
   command('groups', '5.0.0', 3, ['readonly'], [oneKey(2, 'RO', 'access')], {
     summary: 'Lists the groups of a stream.',
     complexity: 'O(1)',
-    history: [['7.0.0', 'Fields `entries-read` and `lag`.']],
+    history: [['7.0.0', 'Added fields `entries-read` and `lag`.']],
     arguments: [keyArgument()],
     run: xinfoGroups,
   }),
   command('consumers', '5.0.0', 4, ['readonly'], [oneKey(2, 'RO', 'access')], {
     summary: 'Lists the consumers of a group.',
     complexity: 'O(1)',
-    history: [['7.2.0', 'Field `inactive`.']],
+    history: [['7.2.0', 'Added field `inactive`.']],
     arguments: [keyArgument(), GROUP],
     tips: NONDETERMINISTIC,
     run: xinfoConsumers,
@@ -123,7 +123,7 @@ const XINFO_SUBCOMMANDS: CommandSpec[] = [
 
 export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
   command('xreadgroup', '5.0.0', -7, ['write', 'blocking'], [{ ...STREAM_KEYS, begin: 4 }], {
-    summary: 'Returns entries that are new to a group, or the pending entries of a consumer; can wait for new ones.',
+    summary: 'Returns new or pending entries for a consumer in a group. Optionally blocks until an entry is available.',
     complexity: 'O(N log(M)) for N returned and M pending entries',
     findKeys: (args, out) => findStreamKeys(args, true, out),
     arguments: [
@@ -140,19 +140,19 @@ export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
     run: xreadgroup,
   }),
   command('xack', '5.0.0', -4, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Acknowledges entries: they are no longer pending.',
+    summary: 'Acknowledges entries, removing them from the pending entries list of a group.',
     complexity: 'O(log(N)) for each id and N pending entries',
     arguments: [keyArgument(), GROUP, several(ID)],
     run: xack,
   }),
   command('xackdel', '8.2.0', -6, ['write', 'fast'], [oneKey(1, 'RW', 'update', 'delete')], {
-    summary: 'Acknowledges entries and deletes them from the stream, and says for each what has become of it.',
+    summary: 'Acknowledges entries and deletes them from the stream. Returns a status code for each ID.',
     complexity: 'O(M) for each id and M groups',
     arguments: [keyArgument(), GROUP, REFERENCES, IDS],
     run: xackdel,
   }),
   command('xnack', '8.8.0', -7, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Gives pending entries back: they stay pending, and any consumer can claim them.',
+    summary: 'Releases pending entries without acknowledging them, so that any consumer can claim them.',
     complexity: 'O(log(N)) for each id and N pending entries',
     arguments: [
       keyArgument(),
@@ -167,7 +167,7 @@ export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
   command('xpending', '5.0.0', -3, ['readonly'], [oneKey(1, 'RO', 'access')], {
     summary: 'Shows the pending entries of a group and their consumers.',
     complexity: 'O(N) for N examined entries; the summary: O(N) for N consumers',
-    history: [['6.2.0', '`IDLE`, and exclusive ends.']],
+    history: [['6.2.0', 'Added `IDLE`, and exclusive ranges.']],
     arguments: [
       keyArgument(),
       GROUP,
@@ -186,7 +186,7 @@ export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
     run: xpending,
   }),
   command('xclaim', '5.0.0', -6, ['write', 'fast'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Moves pending entries to another consumer.',
+    summary: 'Transfers ownership of pending entries to another consumer.',
     complexity: 'O(log(N)) for each id and N pending entries',
     arguments: [
       keyArgument(),
@@ -205,13 +205,13 @@ export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
     run: xclaim,
   }),
   command('xautoclaim', '6.2.0', -6, ['write', 'fast'], [oneKey(1, 'RW', 'delete')], {
-    summary: 'Moves entries that have been pending for some time to another consumer, a few at a time.',
+    summary: 'Incrementally scans for idle pending entries and transfers them to another consumer.',
     complexity: 'O(1) for a small COUNT',
     history: [['7.0.0', 'Also returns the ids of deleted entries.']],
     arguments: [keyArgument(), GROUP, CONSUMER, MIN_IDLE, text('start'), COUNT_OPTION, optionalToken('JUSTID')],
     tips: NONDETERMINISTIC,
     run: xautoclaim,
   }),
-  container('stream', 'xgroup', '5.0.0', 'Container of commands that manage groups and consumers.', XGROUP_SUBCOMMANDS),
-  container('stream', 'xinfo', '5.0.0', 'Container of commands that show details of streams.', XINFO_SUBCOMMANDS),
+  container('stream', 'xgroup', '5.0.0', 'A container for consumer group commands.', XGROUP_SUBCOMMANDS),
+  container('stream', 'xinfo', '5.0.0', 'A container for stream introspection commands.', XINFO_SUBCOMMANDS),
 ];

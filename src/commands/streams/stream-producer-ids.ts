@@ -21,7 +21,7 @@ import { LONE_PRODUCERS, type Streams } from '../../storage/types/streams/stream
 import { effectArgument, effectId, idArgument, streamsOf } from './stream-arguments.ts';
 
 const MS_PER_S = 1000;
-export const PRODUCER_ID_TOO_LONG = 'ERR the id of a producer or of its entry is too long';
+export const PRODUCER_ID_TOO_LONG = 'ERR the producer ID or idempotent ID is too long';
 
 const id = new StreamId();
 const present = new StreamId();

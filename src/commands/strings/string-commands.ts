@@ -148,7 +148,7 @@ const READERS: CommandSpec[] = [
     run: get,
   }),
   command('getex', '6.2.0', -2, ['write', 'fast'], [EXPIRING_KEY], {
-    summary: 'Returns the string at a key and sets or removes the time when the key expires.',
+    summary: 'Returns the string at a key and optionally sets or removes its expiry.',
     complexity: 'O(1)',
     arguments: [KEY, optional(oneOf('expiration', ...TIME_OPTIONS, token('PERSIST')))],
     run: getex,
@@ -200,11 +200,11 @@ const SETTERS: CommandSpec[] = [
     complexity: 'O(1)',
     keyUse: (args) => (setReadsKey(args) ? ['RW', 'access', 'update'] : ['OW', 'update']),
     history: [
-      ['2.6.12', 'Takes `EX`, `PX`, `NX` and `XX`.'],
-      ['6.0.0', 'Takes `KEEPTTL`.'],
-      ['6.2.0', 'Takes `GET`, `EXAT` and `PXAT`.'],
-      ['7.0.0', 'Takes `NX` together with `GET`.'],
-      ['8.4.0', 'Takes `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`.'],
+      ['2.6.12', 'Added `EX`, `PX`, `NX` and `XX`.'],
+      ['6.0.0', 'Added `KEEPTTL`.'],
+      ['6.2.0', 'Added `GET`, `EXAT` and `PXAT`.'],
+      ['7.0.0', 'Allowed `NX` together with `GET`.'],
+      ['8.4.0', 'Added `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`.'],
     ],
     arguments: [
       KEY,
@@ -245,13 +245,13 @@ const SETTERS: CommandSpec[] = [
     run: getset,
   }),
   command('append', '2.0.0', 3, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'insert')], {
-    summary: 'Appends bytes to a string, or creates it.',
-    complexity: 'O(1) on average for short additions, because growing strings get spare room',
+    summary: 'Appends bytes to a string. Creates the key if it does not exist.',
+    complexity: 'Amortized O(1) for short values, because a growing string preallocates spare capacity',
     arguments: [KEY, VALUE],
     run: append,
   }),
   command('setrange', '2.2.0', 4, ['write', 'denyoom'], [oneKey(1, 'RW', 'update')], {
-    summary: 'Overwrites a part of a string; a gap before it is filled with zero bytes.',
+    summary: 'Overwrites part of a string at an offset, padding the string with zero bytes if needed.',
     complexity: 'O(M) for M bytes written or added',
     arguments: [KEY, integer('offset'), VALUE],
     run: setrange,
@@ -293,7 +293,7 @@ const COUNTERS: CommandSpec[] = [
  */
 const NEWER: CommandSpec[] = [
   command('increx', '8.8.0', -2, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
-    summary: 'Adds to the number at a key within bounds, and sets or removes the time when the key expires.',
+    summary: 'Increments the number at a key within bounds, and optionally sets or removes its expiry.',
     complexity: 'O(1)',
     arguments: [
       KEY,
@@ -307,7 +307,7 @@ const NEWER: CommandSpec[] = [
     run: increx,
   }),
   command('digest', '8.4.0', 2, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {
-    summary: 'Returns the digest (XXH3) of the string at a key, with which `IFDEQ` and `IFDNE` compare.',
+    summary: 'Returns the digest (XXH3) of the string at a key, for use with `IFDEQ` and `IFDNE`.',
     complexity: 'O(N) for N bytes',
     arguments: [KEY],
     run: digest,
@@ -320,7 +320,7 @@ const NEWER: CommandSpec[] = [
     run: delifeq,
   }),
   command('delex', '8.4.0', -2, ['write', 'fast'], [oneKey(1, 'RW', 'delete', 'variable_flags')], {
-    summary: 'Deletes a key, optionally only if it holds, or does not hold, a string with a given value or digest.',
+    summary: 'Deletes a key, optionally only if its value or digest equals, or differs from, a given one.',
     complexity: 'O(1); O(N) for a string of N bytes with `IFDEQ` or `IFDNE`',
     arguments: [KEY, optional(oneOf('condition', ...COMPARISONS))],
     freesOnly: true,
@@ -328,7 +328,7 @@ const NEWER: CommandSpec[] = [
     run: delex,
   }),
   command('msetex', '8.4.0', -4, ['write', 'denyoom'], [COUNTED_PAIRS], {
-    summary: 'Sets all of several keys to strings, or none of them, with one condition and one expiry for all.',
+    summary: 'Atomically sets several keys to strings, with an optional shared condition and expiry.',
     complexity: 'O(N) for N keys',
     arguments: [
       integer('numkeys'),

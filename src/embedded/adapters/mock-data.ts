@@ -52,5 +52,5 @@ function elementsOf(value: object): [command: string, elements: unknown[][]] {
 function wordOf(value: unknown, key: string): Word {
   if (isUint8Array(value)) return Buffer.from(value);
   if (['string', 'number', 'bigint', 'boolean'].includes(typeof value)) return String(value);
-  throw skeinError('SKEIN_INVALID_OPTION', `The option data has something in the key ${key} that Redis cannot store`);
+  throw skeinError('SKEIN_INVALID_OPTION', `The option data has a value in the key ${key} that Redis cannot store`);
 }

@@ -24,10 +24,10 @@ const attached = new Map<string, Db>();
 export function checkCanAttach(): void {
   if (typeof threads.postMessageToThread === 'function' && !('bun' in process.versions || 'deno' in process.versions))
     return;
-  const reason = 'only there does a closed MessagePort prove that a thread has ended';
+  const reason = 'other runtimes cannot reliably detect that a thread has exited';
   throw skeinError(
     'SKEIN_UNSUPPORTED_RUNTIME',
-    `share() needs Node.js: ${reason}. Let the threads connect to server.url`,
+    `share() needs Node.js: ${reason}. Connect the threads to server.url instead`,
   );
 }
 
@@ -104,6 +104,6 @@ function waitFor<T>(control: Int32Array, find: () => T | undefined): T {
     if (found !== undefined) return found;
     if (Atomics.wait(control, CONTROL.news, news, STEP_MS) === 'timed-out') waitedMs += STEP_MS;
   }
-  const reason = "the main thread or the server's is blocked, or the server's thread was terminated";
-  throw skeinError('SKEIN_INVALID_STATE', `attach() has had no answer for a minute: ${reason}`);
+  const reason = 'the main thread or the server thread is blocked, or the server thread was terminated';
+  throw skeinError('SKEIN_INVALID_STATE', `attach() timed out after 60 seconds: ${reason}`);
 }

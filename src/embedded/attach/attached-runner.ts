@@ -39,7 +39,7 @@ const inTransaction = new Set<string>();
  */
 export function checkNoTransaction(serverId: string): void {
   if (inTransaction.size === 0 || !inTransaction.has(serverId)) return;
-  throw skeinError('SKEIN_INVALID_STATE', 'In transaction(), only its own db can use the server. Use the argument tx');
+  throw skeinError('SKEIN_INVALID_STATE', "Cannot use another db inside transaction(). Use the callback's argument");
 }
 
 /**

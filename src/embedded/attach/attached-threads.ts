@@ -78,7 +78,7 @@ export class AttachedThreads {
     // A watcher failure stops the server. Without the watcher, a thread that terminates during a read would block all
     // writes.
     watcher.on('error', host.fail);
-    watcher.on('exit', () => host.fail(new Error('The thread that watches the attached threads has ended')));
+    watcher.on('exit', () => host.fail(new Error('The watcher of attached threads exited unexpectedly')));
     watcher.unref();
   }
 

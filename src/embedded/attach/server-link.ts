@@ -71,7 +71,7 @@ export class ServerLink {
     if (this.isClosed || this.process?.[PROCESS.stopping] === 1) return serverClosed();
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
-      'The connection has closed. A command that was under way may have run',
+      'The connection was closed. A command that was in flight may have been executed',
     );
   };
 

@@ -15,7 +15,7 @@ import { controlMessage, execReplyOf } from './transaction-messages.ts';
 
 const COMMIT = controlMessage('COMMIT');
 const ROLLBACK = controlMessage('ROLLBACK');
-const DISCONNECTED = 'its server has ended or closed the connection. It is safe to run the transaction again';
+const DISCONNECTED = 'the server stopped or closed the connection. It is safe to run the transaction again';
 
 export interface TransactionClientDeps {
   readonly link: ServerLink;

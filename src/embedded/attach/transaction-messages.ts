@@ -7,8 +7,8 @@
  *   a command                                 ──► its reply
  *   +COMMIT or +ROLLBACK                      ──► an end message
  *
- * An end message is a push whose only element is the reply of EXEC. After an abort the server sends it unasked, and
- * drops the caller's messages until the next BEGIN. `session` and `number` are those of CLIENT ONCE.
+ * An end message is a push whose only element is the reply of EXEC. After an abort the server sends it unsolicited,
+ * and ignores the caller's messages until the next BEGIN. `session` and `number` are the arguments of CLIENT ONCE.
  */
 import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 

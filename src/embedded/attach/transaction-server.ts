@@ -31,7 +31,7 @@ import { BEGUN, controlWords, endMessage, isControlMessage } from './transaction
  */
 const LIVENESS_CHECK_MS = 10;
 const MULTI_EXEC = '*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nEXEC\r\n';
-const NO_MEMORY = 'the server has no memory for a command or its reply';
+const NO_MEMORY = 'the server could not allocate memory for a command or its reply';
 
 /** The server's state of one channel. */
 class Caller implements ChannelListener {
@@ -180,7 +180,7 @@ export class TransactionServer {
       const leftMs = deadlineMs - realUptime();
       if (leftMs <= 0) transaction.abort(timeoutReason(timeoutMs));
       else if (caller.isClosed || Atomics.load(this.words, SLOT.hasDied) !== 0)
-        transaction.abort('its caller has gone');
+        transaction.abort('the caller disconnected');
       else if (!caller.input.next()) this.awaitInput(caller, leftMs);
       else if (!isControlMessage(caller.input.buf, caller.input.start)) this.call(caller, transaction, args, db);
       else {

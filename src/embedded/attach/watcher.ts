@@ -50,7 +50,7 @@ process.on('workerMessage', (port, source) => {
   const thread = { port, flagWord: -1, words: null };
   threads.set(number, thread);
   parentPort.postMessage({ kind: 'came', number, threadId: source });
-  // A port reports its end only while it has a listener for messages.
+  // A MessagePort emits 'close' only while it has a 'message' listener.
   port.on('message', () => {});
   port.on('close', () => {
     threads.delete(number);
@@ -58,9 +58,9 @@ process.on('workerMessage', (port, source) => {
     // A thread that has lowered its flag may have died before it woke the waiter.
     if (thread.flagWord >= 0) Atomics.notify(flags, thread.flagWord);
     // The thread may have died between ringing the server's doorbell and waking the server.
-    // No later ring would do that.
+    // Later rings would not wake the server either, so wake it here.
     Atomics.notify(control, ${CONTROL.doorbell});
-    // The server may be blocked in a transaction of the thread, where it gets no message.
+    // Set a flag, because the server receives no messages while it is blocked in this thread's transaction.
     if (thread.words !== null) Atomics.store(thread.words, ${SLOT.hasDied}, 1);
     parentPort.postMessage({ kind: 'left', number, wasReading });
   });

@@ -38,7 +38,7 @@ export class CallBatch {
 
   /** Runs the calls synchronously. See `resultsOf`. */
   runNow(view: View): unknown[] | null {
-    if (this.isAnsweredLater) throw mustWait('another thread answers one of its commands');
+    if (this.isAnsweredLater) throw mustWait('one of its commands runs on another thread');
     return this.resultsOf(syncRunner(view).run(this.finish(view)));
   }
 

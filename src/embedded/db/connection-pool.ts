@@ -179,7 +179,7 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
 }
 
 /**
- * Returns true if the request can use the shared connection. WAIT and WAITOF may use a dedicated connection, because
+ * Returns true if the request can use the shared connection. WAIT and WAITAOF may use a dedicated connection, because
  * they cover all changes so far, not only the writes of their own connection.
  */
 function isShareable(request: Request, signal: AbortSignal | undefined): boolean {

@@ -132,7 +132,7 @@ class SyncDb extends Scans<Generator<unknown>> {
   #multi(mayRun: () => boolean): QueuedCommands {
     return new QueuedCommands(this.#view.wantsBuffers, (batch) => {
       const rule =
-        'While watch() runs only its own transaction can, and only then. To await something, use db.async.watch()';
+        'Inside watch(), use only the multi passed to the callback, before it returns. To await, use db.async.watch()';
       if (!mayRun()) throw skeinError('SKEIN_INVALID_STATE', rule);
       return checkedResults(batch.runNow(this.#view));
     });

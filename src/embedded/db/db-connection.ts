@@ -84,7 +84,7 @@ export class DbConnection implements PooledConnection {
 
   /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
   runAsync(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
-    if (request.db !== this.db) throw new Error(`A request for database ${request.db} came to database ${this.db}`);
+    if (request.db !== this.db) throw new Error(`Request for db ${request.db} on a connection to db ${this.db}`);
     return this.sendRequest(request, request.frames, signal);
   }
 
@@ -153,7 +153,7 @@ export class DbConnection implements PooledConnection {
       return this.receiver?.onPush(value as unknown[], end - start);
     // Close the connection after an unsolicited reply, or after an error that rejects a whole subscription.
     if (pending === null || (this.receiver !== null && buf[start] === MINUS))
-      return this.end(hasFailed ? value : skeinError('SKEIN_INVALID_STATE', 'The server has ended the subscription'));
+      return this.end(hasFailed ? value : skeinError('SKEIN_INVALID_STATE', 'The server closed the subscription'));
     if (--pending.replies > 0) {
       if (hasFailed) pending.cause ??= value;
       return;

@@ -177,7 +177,7 @@ export class LocalRunner implements CommandRunner {
         waitsSinceMs = uptimeMs();
         continue;
       }
-      if (active.awaitsEventLoop) throw mustWait('earlier calls of db.async wait for a command for operators');
+      if (active.awaitsEventLoop) throw mustWait('an earlier db.async call waits for an administrative command');
       const obstacle = this.obstacleOf(active.isParked, true, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) throw obstacle;
       sleep(SLEEP_MS);
@@ -430,14 +430,14 @@ export class LocalRunner implements CommandRunner {
    */
   private failure(error: unknown): Error {
     this.host.fail(error);
-    return skeinError('SKEIN_SERVER_FAILED', 'The server has failed; server.closed has the cause', { cause: error });
+    return skeinError('SKEIN_SERVER_FAILED', 'The server failed. See server.closed for the cause', { cause: error });
   }
 
   private unusableError(): Error {
     if (this.host.hasEnded) return this.closedError();
     return skeinError(
       'SKEIN_INVALID_STATE',
-      'The server is in the middle of other work, and has called this code. Use db.async',
+      'Synchronous calls are not possible in a callback invoked by the server. Use db.async',
     );
   }
 
@@ -446,7 +446,7 @@ export class LocalRunner implements CommandRunner {
     if (this.host.hasEnded || this.worker.access.process[PROCESS.stopping] !== 0) return serverClosed();
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
-      'CLIENT KILL or a limit has closed the connection. A command that was under way may have run',
+      'The connection was closed by CLIENT KILL or a client limit. A command that was in flight may have been executed',
     );
   }
 }

@@ -65,7 +65,7 @@ export class QueuedCommands {
 
   #close(): void {
     if (!this.#isOpen)
-      throw skeinError('SKEIN_INVALID_STATE', 'This transaction has run, or one of its calls has failed');
+      throw skeinError('SKEIN_INVALID_STATE', 'This multi() was already executed, or one of its calls failed');
     this.#isOpen = false;
   }
 }

@@ -38,7 +38,7 @@ export class Messages implements PushReceiver {
     const message = push.length === 4 ? { pattern: push[1], channel, message: text } : { channel, message: text };
     const bytes = pushBytes + MESSAGE_BYTES;
     if (this.#unreadBytes > MAX_UNREAD_BYTES)
-      return this.#end(skeinError('SKEIN_OUT_OF_RANGE', 'The subscription has ended with 32 MiB of unread messages'));
+      return this.#end(skeinError('SKEIN_OUT_OF_RANGE', 'Subscription closed: over 32 MiB of messages are unread'));
     this.#unreadBytes += bytes;
     this.#arrived.push({ message, bytes });
     this.#wake();

@@ -23,7 +23,7 @@ export function addMethods<T extends object>(
 ): void {
   if (Object.hasOwn(prototype, allSignatures()[0].name)) return;
   for (const signature of allSignatures()) {
-    if (signature.name in prototype) throw new Error(`Two methods are called ${signature.name}`);
+    if (signature.name in prototype) throw new Error(`Duplicate method name ${signature.name}`);
     Object.defineProperty(prototype, signature.name, {
       value: methodOf(signature),
       writable: true,
@@ -40,6 +40,6 @@ export function addMethods<T extends object>(
 export function checkCallable(command: Command | null): void {
   if (command === null || command.isContainer || !needsConnection(command)) return;
   const name = command.fullName.replace('|', ' ').toUpperCase();
-  const others = 'Use withDatabase(), multi(), watch() or subscribe() of the database, or a client';
-  throw skeinError('SKEIN_INVALID_ARGUMENT', `${name} concerns a connection, so call() does not run it. ${others}`);
+  const others = 'Use withDatabase(), multi(), watch() or subscribe() instead, or a Redis client';
+  throw skeinError('SKEIN_INVALID_ARGUMENT', `${name} uses connection state, so call() cannot run it. ${others}`);
 }

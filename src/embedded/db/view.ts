@@ -36,7 +36,7 @@ export interface View {
  */
 export function selected(view: View, db: number, surplus: readonly unknown[]): View {
   refuseSurplus(surplus, 'withDatabase', 'const other = db.withDatabase(1)');
-  if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `There is no database ${db}`);
+  if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `Invalid database number ${db}`);
   return { ...view, db };
 }
 

@@ -20,10 +20,10 @@ export function configSetOf(worker: WorkerThread): ConfigSet {
     for await (const bytes of stream) if ((reply += bytes).endsWith('\r\n')) break;
     if (reply.startsWith('+')) {
       const names = namesAndValues.filter((_, i) => i % 2 === 0);
-      worker.control.logAt('notice', `A process that joins has changed ${names.join(', ')}`);
+      worker.control.logAt('notice', `A joining process changed the settings ${names.join(', ')}`);
       return null;
     }
-    if (!reply.startsWith('-ERR')) throw new Error(`CONFIG SET has not run: ${reply}`);
+    if (!reply.startsWith('-ERR')) throw new Error(`CONFIG SET was not executed: ${reply}`);
     // Pass on only the reason of a "CONFIG SET failed" error. Other errors, such as the error for a renamed command,
     // quote the values, which may be secrets.
     return /^-ERR CONFIG SET failed .*? - (.*)/.exec(reply)?.[1] ?? 'CONFIG SET is not available';

@@ -128,7 +128,7 @@ export class Deliveries {
       this.mayHaveRun = false;
       if (replies !== null) return replies;
     }
-    throw skeinError('SKEIN_CONNECTION_CLOSED', `The call has not run: ${MAX_SENDINGS} owners have left in a row`);
+    throw skeinError('SKEIN_CONNECTION_CLOSED', `Call not executed: the owner exited ${MAX_SENDINGS} times`);
   }
 
   /** Sends a request without CLIENT ONCE. Returns the replies, or null if the request must be resent. */
@@ -137,7 +137,7 @@ export class Deliveries {
     const replies = yield* this.exchange(bytes, frames);
     if (replies !== null || this.wire!.wasDismissed) return replies;
     yield* this.reconnect(db);
-    if (this.mayHaveRun) throw unknownOutcome('This call leaves no record, so it may have run');
+    if (this.mayHaveRun) throw unknownOutcome('The call may have been executed and cannot be safely retried');
     return null;
   }
 
@@ -162,12 +162,12 @@ export class Deliveries {
   private *recover({ db, frames }: Outgoing, head: Buffer, bytes: Buffer): Steps<Buffer[] | null> {
     const probe = (yield* this.askNextOwner(db, Buffer.concat([head, MULTI, EXEC]), 3))[2];
     if (!isFailure(probe)) return null;
-    if (errorCode(probe) !== 'SEQCONFLICT') throw unknownOutcome('The call may have run', errorText(probe));
+    if (errorCode(probe) !== 'SEQCONFLICT') throw unknownOutcome('The call may have been executed', errorText(probe));
     const replies = yield* this.askNextOwner(db, bytes, frames + 1);
     const result = replies.at(-1)!;
     // Any other error could be a rejection of this second attempt rather than the stored reply.
     if (isSuccessOr(result, 'ERR', 'WRONGTYPE')) return replies;
-    throw unknownOutcome('The call has run, but its reply cannot be had', errorText(result));
+    throw unknownOutcome('The command was executed, but its reply was lost. Do not retry it', errorText(result));
   }
 
   private *askNextOwner(db: number, bytes: Buffer, count: number): Steps<Buffer[]> {
@@ -176,7 +176,7 @@ export class Deliveries {
       const replies = yield* this.exchange(bytes, count);
       if (replies !== null) return replies;
     }
-    throw unknownOutcome('The call may have run');
+    throw unknownOutcome('The call may have been executed');
   }
 
   /**
@@ -191,7 +191,7 @@ export class Deliveries {
       else if (mayBegin && !this.hasSession) mayBegin = yield* this.beginSession();
       else return;
     }
-    throw skeinError('SKEIN_CONNECTION_CLOSED', 'No connection to the owner stays open. The call may have run');
+    throw skeinError('SKEIN_CONNECTION_CLOSED', 'Cannot stay connected to the directory owner. The call may have been executed');
   }
 
   private *open(): Steps<void> {
@@ -200,7 +200,7 @@ export class Deliveries {
     if (this.watch === 'held') this.watch = 'lost';
     const [greeting] = (yield* this.exchange(KNOCK, 1)) ?? [];
     if (greeting === undefined) return;
-    if (isFailure(greeting) && this.mayHaveRun) throw unknownOutcome('The call may have run', errorText(greeting));
+    if (isFailure(greeting) && this.mayHaveRun) throw unknownOutcome('The call may have been executed', errorText(greeting));
     this.ownerId = replyValue(greeting, 0, false) as string;
     this.listener.onGreeting(this.ownerId);
   }
@@ -247,5 +247,5 @@ function encoded(...words: (string | number)[]): Buffer {
  */
 export function unknownOutcome(text: string, refusal?: string): Error {
   const options = refusal === undefined ? undefined : { cause: replyError(refusal) };
-  return skeinError('SKEIN_OUTCOME_UNKNOWN', `The owner of the directory has ended during the call. ${text}`, options);
+  return skeinError('SKEIN_OUTCOME_UNKNOWN', `The directory owner exited during the call. ${text}`, options);
 }

@@ -183,7 +183,7 @@ export class Door {
    * reason for rejecting it.
    */
   private async askForProof(socket: net.Socket, protocol: number): Promise<Proved | string> {
-    if (protocol !== PROTOCOL) return 'it is open with a version of skein-server that this one cannot join';
+    if (protocol !== PROTOCOL) return 'it is in use by an incompatible version of skein-server';
     // The socket's permissions are not sufficient proof, because they do not reflect a read-only mount or the Node.js
     // permission model.
     const nonce = randomHex(16);
@@ -192,9 +192,9 @@ export class Door {
     const answer = await nextMessage<ToOwner>(socket);
     const isProved = existsSync(proof);
     removeQuietly(systemFiles, proof);
-    if (!isProved || answer?.kind !== 'proved') return 'only a process that may write the directory can join its owner';
+    if (!isProved || answer?.kind !== 'proved') return 'joining its owner requires write access to the directory';
     if (answer.thread === THIS_THREAD)
-      return 'another copy of skein-server has it open in this thread, and would never answer a synchronous call';
+      return 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
     return answer;
   }
 
@@ -236,7 +236,7 @@ export class Door {
           return socket.write(copyOf(buf, start, end));
         } catch (error) {
           if (!isAllocationFailure(error)) throw error;
-          worker.control.logAt('warning', 'Closing a joined process whose reply gets no memory');
+          worker.control.logAt('warning', 'Disconnecting a joined process: out of memory for its reply');
           socket.destroy();
           return true;
         }

@@ -49,11 +49,11 @@ export class Gateway {
     thread.once('message', () => listening.resolve());
     thread.on('error', (error) => {
       listening.reject(error);
-      host.enter(() => worker.control.logAt('warning', `The thread for joined transactions has failed: ${error}`));
+      host.enter(() => worker.control.logAt('warning', `The transaction gateway thread failed: ${error}`));
     });
     thread.on('exit', () => {
       this.running = null;
-      listening.reject(new Error('the thread has ended'));
+      listening.reject(new Error('the gateway thread exited'));
       if (host.hasEnded) transactions.close(false);
       else host.enter(() => transactions.close(true));
       exited.resolve();

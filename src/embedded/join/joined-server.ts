@@ -51,7 +51,7 @@ export function warnOfOption(text: string): void {
 function onlyForFirst(what: string, advice = ''): Error {
   return skeinError(
     'SKEIN_INVALID_STATE',
-    `${what} works only in the process that has opened the directory first${advice}`,
+    `${what} works only in the process that opened the directory first${advice}`,
   );
 }
 
@@ -80,7 +80,7 @@ class JoinedServer implements SkeinServer {
   private ownDb: Db | null = null;
   private hasEnded = false;
   /** The error with which `closed` rejects when the link thread exits, or null after an orderly close. */
-  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the link to the owner has ended');
+  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The link thread to the directory owner exited');
 
   constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
     const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
@@ -110,7 +110,7 @@ class JoinedServer implements SkeinServer {
     this.runner = new JoinedRunner(memory, port1, pulse);
     this.thread.on('message', (message: FromLink) => this.onMessage(message, log));
     this.thread.on('error', (cause) => {
-      this.failure = skeinError('SKEIN_SERVER_FAILED', `The link to the owner has failed: ${cause}`, { cause });
+      this.failure = skeinError('SKEIN_SERVER_FAILED', `The link to the directory owner failed: ${cause}`, { cause });
     });
     this.closed = new Promise((resolve, reject) =>
       this.thread.on('exit', () => {
@@ -133,7 +133,7 @@ class JoinedServer implements SkeinServer {
     if (message.kind === 'log') log?.(message.line);
     else if (message.kind === 'warning') warnOfOption(message.text);
     else if (message.kind === 'refused')
-      process.emitWarning(`Calls fail until the new owner ends. ${message.text}`, { code: 'SKEIN_OWNER_TIMEOUT' });
+      process.emitWarning(`Calls will fail until the new owner exits. ${message.text}`, { code: 'SKEIN_OWNER_TIMEOUT' });
     else if (message.kind === 'joined') {
       this.joined = message;
       this.runner.limits = message.welcome.limits;
@@ -168,7 +168,7 @@ class JoinedServer implements SkeinServer {
   }
 
   share(): never {
-    throw onlyForFirst('share()', '. Let each thread call createServer() with the same dir');
+    throw onlyForFirst('share()', '. Call createServer() with the same dir in each thread instead');
   }
 
   async flush(): Promise<void> {

@@ -40,7 +40,7 @@ export class JoinedTransactions {
     if (this.client.run(body)) return true;
     if (!isRecorded) throw unknownOutcome('The transaction may have committed');
     if (this.hasCommitted()) return true;
-    throw transactionAborted('the owner of the directory has ended. It is safe to run the transaction again');
+    throw transactionAborted('the directory owner exited. It is safe to run the transaction again');
   }
 
   /** Like TransactionClient.begin under CLIENT ONCE. Creates the session first if the server has no record of it. */

@@ -86,9 +86,9 @@ export class Pulse {
   /** Creates the error for a timed-out call. `mayHaveRun` is true if a write was sent and has not been answered. */
   timeoutError(mayHaveRun: boolean): CodedError {
     const text =
-      `The process that owns the directory has not answered for ${this.timeoutMs} ms. It is stopped, or its code ` +
-      'blocks its event loop. Give all processes the option ownThread, or a longer ownerTimeout';
+      `The process that owns the directory has not responded for ${this.timeoutMs} ms. It is suspended, or its ` +
+      'event loop is blocked. Set ownThread in all processes, or increase ownerTimeout';
     if (mayHaveRun) return skeinError('SKEIN_OUTCOME_UNKNOWN', `The call may have run, or may still run. ${text}`);
-    return skeinError('SKEIN_OWNER_TIMEOUT', `Nothing has been changed. ${text}`);
+    return skeinError('SKEIN_OWNER_TIMEOUT', `No data was changed. ${text}`);
   }
 }

@@ -183,7 +183,7 @@ export class LinkThread {
     const socket = (this.control = net.connect(found.address));
     let refusal = null as string | null;
     socket.on('error', (error) => {
-      if (hasCode(error, 'EACCES', 'EPERM')) refusal = "this user may not connect to its owner's socket";
+      if (hasCode(error, 'EACCES', 'EPERM')) refusal = "no permission to connect to its owner's socket";
     });
     sendMessage(socket, { kind: 'join', protocol: PROTOCOL });
     let message = await nextMessage<FromOwner>(socket);

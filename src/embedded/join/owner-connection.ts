@@ -251,7 +251,7 @@ export class OwnerConnection implements PooledConnection {
     this.trip = null;
     steps.return();
     this.deliveries.disconnect();
-    const text = 'The server has ended during the call, which may have run';
+    const text = 'The server stopped during the call, which may have been executed';
     for (const call of calls)
       call.reject(isUnknown ? skeinError('SKEIN_OUTCOME_UNKNOWN', text, { cause: error }) : error);
     if (this.receiver !== null) this.end(error);

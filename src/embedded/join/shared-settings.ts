@@ -73,7 +73,7 @@ export class SharedSettings {
     // password is in effect.
     const critical = changes.filter(([name, value]) => this.isCritical(name, value));
     const reason = await this.apply(critical, configSet);
-    if (reason !== null) return { refusal: `${notApplied(critical, reason)}. Close all processes to change that` };
+    if (reason !== null) return { refusal: `${notApplied(critical, reason)}. Stop all processes that use the directory to change it` };
     const others = changes.filter((change) => !critical.includes(change));
     const warnings: string[] = [];
     // Try the remaining settings in one CONFIG SET first, because settings such as maxmemory and maxmemory-policy
@@ -84,7 +84,7 @@ export class SharedSettings {
     );
     for (const change of others.filter(([name, value]) => this.configured.get(name) !== value)) {
       const failure = await this.apply([change], configSet);
-      if (failure !== null) warnings.push(`${notApplied([change], failure)}. The server keeps its value`);
+      if (failure !== null) warnings.push(`${notApplied([change], failure)}. The current value remains in effect`);
     }
     // Pass on only values that have been in effect. An untested value, such as a different number of shards, could make
     // the next owner's startup fail.
@@ -120,7 +120,7 @@ export class SharedSettings {
  */
 function whyFixed(name: SettingName): string | null {
   const setting = settingByName(name);
-  if (setting === undefined) return `the owner's version of skein-server does not have ${name}`;
+  if (setting === undefined) return `the owner's version of skein-server does not support ${name}`;
   return setting.atStart === true ? `${name} cannot change at run time` : null;
 }
 
@@ -129,5 +129,5 @@ function textOf(name: SettingName, value: SettingValue): string {
 }
 
 function notApplied(changes: ExplicitSettings, reason: string): string {
-  return `it is open with another value of ${changes.map(([name]) => name).join(', ')} (${reason})`;
+  return `it is already open with another value of ${changes.map(([name]) => name).join(', ')} (${reason})`;
 }

@@ -257,7 +257,7 @@ export class Forwarder {
 
   /** Closes all connections. Call it when the server has stopped. */
   end(): void {
-    for (const connection of this.access.connections) connection.close(new Error('the server has ended'));
+    for (const connection of this.access.connections) connection.close(new Error('the server is closed'));
   }
 }
 
@@ -272,11 +272,11 @@ export interface Lease {
 function reportedByTheRequest(): void {}
 
 function queueFull(what: string): CodedError {
-  return skeinError('SKEIN_QUEUE_FULL', `The call has not run, because ${what} wait for the master`);
+  return skeinError('SKEIN_QUEUE_FULL', `The call was not executed because ${what} are waiting for the master`);
 }
 
 function unknownOutcome(cause: Error): CodedError {
-  const text = `The write may or may not have run on the master: ${cause.message}. It is not sent again`;
+  const text = `The write may or may not have been executed on the master: ${cause.message}. It was not retried`;
   return skeinError('SKEIN_OUTCOME_UNKNOWN', text, { cause });
 }
 
@@ -290,6 +290,6 @@ function historyChanged(): CodedError {
  */
 function afterWrite(cause: CodedError, result: unknown): CodedError {
   const code = cause.code === 'SKEIN_HISTORY_CHANGED' ? cause.code : 'SKEIN_REPLICA_BEHIND';
-  const error = skeinError(code, `The write has run on the master, but is not here: ${cause.message}`, { cause });
+  const error = skeinError(code, `The master executed the write, but this replica has not applied it: ${cause.message}`, { cause });
   return Object.assign(error, { result });
 }

@@ -96,8 +96,8 @@ export class LinkView {
   /** Returns the master's address. Throws if the server has stopped or is no longer a replica. */
   checkedMaster(): string {
     const { master } = this;
-    if (this.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
-    if (master === '') throw skeinError('SKEIN_INVALID_STATE', 'The server is not a replica any more');
+    if (this.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server is closed');
+    if (master === '') throw skeinError('SKEIN_INVALID_STATE', 'The server is no longer a replica');
     return master;
   }
 

@@ -61,7 +61,7 @@ function urlSettings(text: string): ServerSettings {
     throw invalid("The option replicaof must be 'host port', or a URL that begins with redis:// or rediss://");
   if (!/^(\/0?)?$/.test(url.pathname + url.search + url.hash))
     throw invalid(
-      'The URL of replicaof can have no database or query. A replica has all databases: use db.withDatabase()',
+      'The URL of replicaof must not contain a database or query. A replica has all databases: use db.withDatabase()',
     );
   return {
     replicaof: `${url.hostname.replace(/^\[|\]$/g, '')} ${url.port || DEFAULT_PORT}`,

@@ -34,7 +34,7 @@ export class ReplicaRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
-    if (isForMaster(request) && this.link.master !== '') throw mustWait('a replica sends it to its master');
+    if (isForMaster(request) && this.link.master !== '') throw mustWait('a replica must forward it to its master');
     this.checkData(request.command);
     const result = this.local.run(request);
     // Check again, because the server's thread may have discarded the data during the read.
@@ -89,7 +89,7 @@ export class ReplicaRunner implements CommandRunner {
     return {
       subscribe: (request, count, receiver) => (listening ??= this.local.lease(db)).subscribe(request, count, receiver),
       runAsync: async (request, signal) => {
-        if (isClosed) throw skeinError('SKEIN_INVALID_STATE', 'The transaction has not run, because watch() has ended');
+        if (isClosed) throw skeinError('SKEIN_INVALID_STATE', 'Transaction not executed: watch() has already returned');
         const isTransaction = request.frames > 1;
         isReusable = false;
         unanswered++;

@@ -37,12 +37,12 @@ const DEFAULT_NUMBER = 0;
 const SERVER_NUMBER = -1;
 /** Rules that allow everything without a password. The default user has them until settings or commands change it. */
 export const OPEN_TO_ALL: readonly string[] = ['on', 'nopass', '~*', '&*', '+@all'];
-const NO_CAPACITY: RuleError = { rule: null, message: 'There is no room for more users' };
+const NO_CAPACITY: RuleError = { rule: null, message: 'The memory limit for ACL users has been reached' };
 /** Limits the history patterns, which accumulate because every thread also retains the patterns of removed rules. */
 const MAX_HISTORY_PATTERNS = 4096;
 const TOO_MANY_PATTERNS: RuleError = {
   rule: null,
-  message: `there can be ${MAX_HISTORY_PATTERNS} different patterns until a restart`,
+  message: `there can be at most ${MAX_HISTORY_PATTERNS} different patterns until a restart`,
 };
 const BAD_NAME: RuleError = { rule: null, message: "Usernames can't contain spaces or null characters" };
 const EMPTY_NAME: RuleError = { rule: null, message: "Usernames can't be empty" };

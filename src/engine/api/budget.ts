@@ -33,7 +33,7 @@ export const MIN_REFUSED_VALUE_BYTES = 2 ** 20;
 export const TOO_MUCH_WORK = 'ERR the command needs too much work for its arguments and data';
 export const TOO_MUCH_HEAP = 'OOM the command needs more memory than the heap limit allows';
 export const RECORD_EXCEEDS_HEAP = 'OOM the write needs a larger JavaScript heap: raise --max-old-space-size';
-export const NEVER_FITS = 'OOM the value is too large for the limit of memory';
+export const NEVER_FITS = 'OOM the value is too large for the memory limit';
 
 /**
  * Whether memory is available for data that the server derives from keys: immediately, after the evictions in progress,

@@ -91,7 +91,7 @@ export class CommandTable implements CommandDirectory {
       return command;
     });
     if (commands.length > COMMAND_CAPACITY)
-      throw new Error(`${commands.length} commands, room for ${COMMAND_CAPACITY}`);
+      throw new Error(`${commands.length} commands exceed the capacity of ${COMMAND_CAPACITY}`);
     this.byId = commands;
     this.names = this.ownNames = new NameTable(this.topLevel);
   }
@@ -112,7 +112,7 @@ export class CommandTable implements CommandDirectory {
     const command = this.byName(name);
     if (command === null || command.parent !== null) return `there is no command '${name}'`;
     const wanted = newName.toLowerCase();
-    if (HTTP_WORDS.includes(wanted)) return `'${newName}' is how HTTP requests begin, which are always refused`;
+    if (HTTP_WORDS.includes(wanted)) return `'${newName}' is how HTTP requests begin, which are always rejected`;
     const commands = this.topLevel.filter((other) => other !== command || wanted !== '');
     const bytes = Buffer.from(wanted, 'latin1');
     const isTaken = wanted !== '' && ![null, command].includes(this.names.find(bytes, 0, bytes.length));

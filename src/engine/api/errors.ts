@@ -26,7 +26,7 @@ export const ERR = {
    * published together.
    */
   JOURNAL_FULL:
-    'ERR the journal cannot take all that this command, transaction or script changes (some 3 GB in a shard)',
+    'ERR the changes of this command, transaction or script exceed the AOF buffer limit (about 3 GB per shard)',
   STRING_TOO_LONG: 'ERR string exceeds maximum allowed size (proto-max-bulk-len)',
   OFFSET_RANGE: 'ERR offset is out of range',
   OVERFLOW: 'ERR increment or decrement would overflow',

@@ -74,7 +74,7 @@ export function withFeatureCommands(
       // The command may belong to a feature that is not part of this build.
       if (spec === undefined) continue;
       const usual = spec.session;
-      if (usual === undefined) throw new Error(`${name} is no session command`);
+      if (usual === undefined) throw new Error(`${name} is not a session command`);
       const session: SessionHandler = (client, args, reply) =>
         (feature.isOn(client.server.settings) ? replacement : usual)(client, args, reply);
       all.set(name, { ...spec, session });

@@ -29,7 +29,7 @@ export function usageConflict(settings: SettingsStore): string | null {
   const [first, ...others] = policiesByUse(settings);
   const other = others.find(({ usage }) => usage !== first.usage);
   if (other === undefined) return null;
-  return `the policies ${first.name} and ${other.name} cannot be used together: the use of a key is recorded in one way, for lru, lrm or lfu`;
+  return `the policies ${first.name} and ${other.name} cannot be used together: key usage can be tracked for only one of lru, lrm and lfu`;
 }
 
 /** Copies the usage mode and the LFU settings into this thread's `usage`. Called after every settings change. */

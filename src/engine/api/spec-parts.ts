@@ -129,6 +129,6 @@ export function container(
   summary: string,
   subcommands: CommandSpec[],
 ): CommandSpec {
-  const complexity = 'That of the subcommand.';
+  const complexity = 'Depends on the subcommand.';
   return { name, since, arity: -2, flags: [], keys: [], acl: [], group, summary, complexity, subcommands };
 }

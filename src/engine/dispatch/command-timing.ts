@@ -19,9 +19,9 @@
  * A command's duration excludes time spent waiting for a latch or for another thread.
  *
  * Invariant 1: countdown[command id] is the number of calls until the next timed call, or 0 if all calls are timed. An
- * untimed call costs one decrement.
+ *              untimed call costs one decrement.
  * Invariant 2: an exact call counts once, and a sample counts for all untimed calls. Otherwise slow calls, which are
- * timed more often, would bias the mean.
+ *              timed more often, would bias the mean.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';

@@ -7,8 +7,8 @@
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
  *
  * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
- * order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands, ForwardedCommands,
- * BlockedClients, a feature, or the acceptor.
+ *              order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands,
+ *              ForwardedCommands, BlockedClients, a feature, or the acceptor.
  */
 
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
@@ -78,7 +78,7 @@ import { WaitingCommands } from './waiting/waiting-commands.ts';
 
 const CHANGES = COUNTER.changes;
 const CLIENT = CALLER.client;
-const QUEUE_FULL = 'OOM there is no room for another queued command';
+const QUEUE_FULL = 'OOM not enough memory to queue another command in this transaction';
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a pipeline batch starts only if at least this many bytes are still available. */

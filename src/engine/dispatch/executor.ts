@@ -9,7 +9,7 @@
  *
  * Invariant 1: `execute` returns with no latch held, even if the handler throws.
  * Invariant 2: if a handler throws after its first change, the shard is unusable and the process terminates
- * (rule "half a change ends the process").
+ *              (rule "half a change ends the process").
  */
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';

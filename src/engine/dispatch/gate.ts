@@ -30,7 +30,7 @@ export const LOADING = 'LOADING Redis is loading the dataset in memory';
 const MISCONF_DISK = 'MISCONF Errors writing to the AOF file: ';
 const UNSAVED_DISK = 'UNSAVED Errors writing to the AOF file: ';
 const UNSAVED_CHANGE =
-  '. The command has run; its change is in memory and will be written when the disk takes writes again';
+  '. The command was executed; its change is in memory and will be written when the disk accepts writes again';
 const MISCONF_SNAPSHOT =
   "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. " +
   'Commands that may modify the data set are disabled, because this instance is configured to report errors during ' +

@@ -9,11 +9,11 @@
  * the snapshot memory, so it is checked after each command.
  *
  * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it ran alone. All
- * commands of a batch see the same time.
+ *              commands of a batch see the same time.
  * Invariant 2: a batch ends after a command whose latch another thread is waiting for, or whose reply is an error or
- * large. It also ends once its timed commands, which include all slow commands, exceed MAX_MS.
+ *              large. It also ends once its timed commands, which include all slow commands, exceed MAX_MS.
  * Invariant 3: writes to a shard with blocked clients get a separate batch, because serving those clients can require
- * more latches.
+ *              more latches.
  */
 
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';

@@ -11,7 +11,7 @@
  * other commands go through `Dispatcher.dispatchCommand` individually.
  *
  * Invariant: the commands run in their original order, each after the previous command has been published. They are
- * never sorted by shard, because other clients could observe the reordering.
+ *            never sorted by shard, because other clients could observe the reordering.
  */
 
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';

@@ -2,7 +2,8 @@
  * Parses the next commands of a pipeline and prefetches the memory of their keys, before the first command runs.
  *
  * Invariant 1: commands after the first are parsed ahead only if the client is authenticated, because then no command
- * can change how they are parsed. An incomplete or malformed command is parsed again when it is next to run.
+ *              can change how they are parsed. An incomplete or malformed command is parsed again when it is next to
+ *              run.
  */
 
 import { Args } from '../../resp/args.ts';

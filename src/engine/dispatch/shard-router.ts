@@ -24,7 +24,7 @@ const KEYS_AHEAD = 32;
 /** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
 export function routeError(outcome: number): string {
   if (outcome === CROSS_REGION) return ERR.CROSS_REGION;
-  if (outcome !== KEY_TOO_LONG) throw new Error(`${outcome} is not an error of routing`);
+  if (outcome !== KEY_TOO_LONG) throw new Error(`${outcome} is not a routing error code`);
   return `ERR key is too long: ${MAX_KEY_BYTES} bytes at most`;
 }
 

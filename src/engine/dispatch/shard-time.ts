@@ -11,7 +11,8 @@
  * Each executor has one instance. The caller must hold the latches of the shards involved.
  *
  * Invariant 1: a shard's time moves by more than TOLERANCE_MS only based on a clock reading taken under its latch. So
- * keys cannot expire because of a single wrong reading, or a reading that a batch took before the clock was changed.
+ *              keys cannot expire because of a single wrong reading, or a reading that a batch took before the clock
+ *              was changed.
  */
 
 import type { Args } from '../../resp/args.ts';

@@ -6,9 +6,9 @@
  * the command runs again under exclusive latches.
  *
  * Invariant 1: a shared read writes only pins and the LRU/LFU bits of its keys. A race between readers on those bits
- * loses at most one recorded access.
+ *              loses at most one recorded access.
  * Invariant 2: a shared read does not advance the time of its shards. This is safe because its reply never treats
- * anything as expired (rule "time per shard").
+ *              anything as expired (rule "time per shard").
  */
 
 import { READ_ONLY_ARENA } from '../../../native-free-shm/memory/arena.ts';

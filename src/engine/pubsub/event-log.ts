@@ -111,7 +111,7 @@ export interface EventLogMemory {
 
 /** Allocates the shared memory of an empty log. `ringBytes` must be a multiple of 8. */
 export function createEventLog(workers: number, ringBytes: number): EventLogMemory {
-  if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes are no multiple of 8`);
+  if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes is not a multiple of 8`);
   const words = WORKERS + workers;
   return { control: new SharedArrayBuffer(words * 4 + (words & 1) * 4), ring: createGrowingMemory(ringBytes) };
 }
@@ -271,7 +271,7 @@ export class EventLog {
   ): number {
     const aBytes = aEnd - aStart;
     const bBytes = bEnd - bStart;
-    if (aBytes + bBytes > this.maxBytes) throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes`);
+    if (aBytes + bBytes > this.maxBytes) throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes is too large`);
     const header = this.headerView;
     const bytes = (RECORD_HEADER_BYTES + aBytes + bBytes + 7) & ~7;
     header.setUint32(0, bytes, true);

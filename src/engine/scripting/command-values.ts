@@ -110,7 +110,7 @@ export class CommandValues {
         this.map();
         return this.value();
       default:
-        throw new Error(`a reply begins with byte ${type}`);
+        throw new Error(`a reply begins with the unknown type byte ${type}`);
     }
   }
 

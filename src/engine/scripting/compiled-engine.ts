@@ -248,8 +248,8 @@ export class CompiledEngine implements ScriptEngine {
     try {
       return errorOf(thrown);
     } catch {
-      this.deps.host.log(WARNING, `Mistake in the script engine: ${isError(thrown) ? thrown.stack : thrown}`);
-      return new LuaError('the script engine has made a mistake, see the log');
+      this.deps.host.log(WARNING, `Internal error in the script engine: ${isError(thrown) ? thrown.stack : thrown}`);
+      return new LuaError('internal error in the script engine, see the server log');
     }
   }
 

@@ -31,7 +31,7 @@ const RETRY_FACTOR = 10;
 /** The estimated heap overhead of the metadata for one library or function, excluding its strings. */
 const ENTRY_BYTES = 400;
 const MAX_LOGGED_LENGTH = 500;
-const OUT_OF_CAPACITY = 'OOM there is no room for another library';
+const OUT_OF_CAPACITY = 'OOM not enough memory to store another library';
 
 /** A function that FCALL can call. */
 export interface KnownFunction extends LibraryFunction {
@@ -226,7 +226,7 @@ export class LoadedLibraries {
    */
   limitVariables(): void {
     if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;
-    this.warn('Variables of function libraries take too much memory. This worker loads its libraries again.');
+    this.warn('Variables of function libraries take too much memory. This worker is reloading its libraries.');
     this.compiled.removeIf(() => true);
     this.engine().collectLibraries();
   }

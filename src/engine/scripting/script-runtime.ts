@@ -12,7 +12,7 @@ import { scriptSha } from './script-sha.ts';
 import { NOT_STORED, type ScriptHandle } from './script-sources.ts';
 import type { ScriptStore } from './script-store.ts';
 
-const OUT_OF_CAPACITY = 'OOM there is no room for another script';
+const OUT_OF_CAPACITY = 'OOM not enough memory to store another script';
 /**
  * The fraction of `maxmemory` that each kind of stored script may use. Key eviction never frees scripts, so scripts
  * must not be able to displace all keys.
@@ -156,7 +156,7 @@ export class ScriptRuntime {
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);
     const name = typeof named === 'string' ? scriptSha(code) : named.name;
-    if (!this.store.putLibrary(name, code)) throw new Error(`There is no room for the function library '${name}'`);
+    if (!this.store.putLibrary(name, code)) throw new Error(`Not enough memory to store the function library '${name}'`);
   }
 
   /** Stores a library or definition in the format of ScriptStore.globalPayloads. Throws if the store is full. */
@@ -164,7 +164,7 @@ export class ScriptRuntime {
     const definition = definitionOf(payload.toString('latin1'));
     if (definition === null) this.storeLibrary(payload);
     else if (!this.store.putDefinition(definition.name, definition))
-      throw new Error(`There is no room for the definition '${definition.name}'`);
+      throw new Error(`Not enough memory to store the definition '${definition.name}'`);
   }
 
   /** Returns the statistics for INFO. */

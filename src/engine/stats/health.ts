@@ -45,12 +45,12 @@ export const CORE_HEALTH: readonly HealthCheck[] = [
   { reason: 'shutting-down', text: 'The server is shutting down.', holds: ({ health }) => health.isStopping() },
   {
     reason: 'disk-full',
-    text: 'The disk of the journal is full, so writes are refused.',
+    text: 'The disk that holds the AOF is full, so writes are refused.',
     holds: (source) => source.diskBroken() && source.health.isDiskFull(),
   },
   {
     reason: 'disk-failed',
-    text: 'The journal cannot be written or synced, so writes are refused.',
+    text: 'The AOF cannot be written or synced, so writes are refused.',
     holds: (source) => source.diskBroken() && !source.health.isDiskFull(),
   },
   {

@@ -5,8 +5,8 @@ import type { LatencyEvent } from './latency-events.ts';
 
 /** For each cause of a disk wait: its LATENCY event (null if no client waits), and an explanation for the operator. */
 export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | null; text: string }> = {
-  write: { event: 'aof-write', text: 'Clients wait for writes to the journal files.' },
-  backlog: { event: 'aof-write', text: 'Writes wait because too much of the journal is not in its files yet.' },
+  write: { event: 'aof-write', text: 'Clients wait for writes to the AOF.' },
+  backlog: { event: 'aof-write', text: 'Writes wait because too much buffered data has not been written to the AOF yet.' },
   fsync: {
     event: null,
     // The first sentence is identical to Redis's, because log monitors search for it.
@@ -14,7 +14,7 @@ export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | nu
   },
   always: { event: 'aof-fsync-always', text: 'Replies wait for fsync because of the policy always or WAITAOF.' },
   strict: { event: 'aof-write-pending-fsync', text: 'Writes wait for fsync because of aof-strict-everysec.' },
-  rewrite: { event: 'aof-rename', text: 'Clients wait while a rewrite replaces the journal files.' },
+  rewrite: { event: 'aof-rename', text: 'Clients wait while a rewrite replaces the AOF files.' },
   consensus_log: { event: 'log-fsync', text: 'Commits wait for writes and syncs of the consensus log.' },
   admin: { event: 'admin-fsync', text: 'Clients wait for the disk during a save or a configuration change.' },
 };

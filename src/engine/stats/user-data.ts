@@ -33,7 +33,7 @@ export function shownText(settings: SettingsStore, text: string): string {
 
 /**
  * Redacts the key in Skein's own error messages, which mention it as `(key 'name')`. Uses indexOf because a regular
- * expression could take quadratic time on a string crafted by a script.
+ * expression could take quadratic time on a string produced by a script.
  */
 function withoutKeyNotes(text: string): string {
   const [start, end] = [text.indexOf("(key '"), text.lastIndexOf("')")];

@@ -63,11 +63,11 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
   }),
   write('bf.add', 3, bfAdd, [ITEM], {
-    summary: 'Adds an item to a Bloom filter, and tells whether it was new.',
+    summary: 'Adds an item to a Bloom filter, and returns whether it was new.',
     complexity: ONE_ITEM,
   }),
   write('bf.madd', -3, bfMadd, [several(ITEM)], {
-    summary: 'Adds items to a Bloom filter, and tells which were new.',
+    summary: 'Adds items to a Bloom filter, and returns for each whether it was new.',
     complexity: MANY_ITEMS,
   }),
   write(
@@ -79,28 +79,28 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
       ...[optionalToken('NOCREATE'), NONSCALING, { ...several(ITEM), token: 'ITEMS' }],
     ],
     {
-      summary: 'Adds items to a Bloom filter, which it creates with the given sizes if it does not exist.',
+      summary: 'Adds items to a Bloom filter, creating the filter with the given options if it does not exist.',
       complexity: MANY_ITEMS,
     },
   ),
   write('bf.loadchunk', 4, bfLoadchunk, [integer('iterator'), text('data')], {
-    summary: 'Restores a part of a Bloom filter from a reply of BF.SCANDUMP.',
+    summary: 'Restores a chunk of a Bloom filter that BF.SCANDUMP returned.',
     complexity: 'O(N) for the N bytes of the chunk',
   }),
   read('bf.scandump', 3, bfScandump, [integer('iterator')], {
-    summary: 'Returns the next part of a Bloom filter, for BF.LOADCHUNK.',
+    summary: 'Returns the next chunk of a Bloom filter, for BF.LOADCHUNK.',
     complexity: 'O(N) for the N bytes of the chunk',
   }),
   read('bf.exists', 3, bfExists, [ITEM], {
-    summary: 'Tells whether an item may have been added to a Bloom filter.',
+    summary: 'Checks whether an item may have been added to a Bloom filter.',
     complexity: ONE_ITEM,
   }),
   read('bf.mexists', -3, bfMexists, [several(ITEM)], {
-    summary: 'Tells which items may have been added to a Bloom filter.',
+    summary: 'Checks which items may have been added to a Bloom filter.',
     complexity: MANY_ITEMS,
   }),
   read('bf.card', 2, bfCard, [], {
-    summary: 'Returns the number of items that were new to a Bloom filter.',
+    summary: 'Returns the number of items that a Bloom filter has detected as unique.',
     complexity: 'O(1)',
     since: '2.4.4',
   }),
@@ -109,6 +109,6 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
     -2,
     bfInfo,
     [optional(oneOf('fact', ...['CAPACITY', 'SIZE', 'FILTERS', 'ITEMS', 'EXPANSION'].map((word) => token(word))))],
-    { summary: 'Returns the sizes of a Bloom filter.', complexity: 'O(1)' },
+    { summary: 'Returns the capacity, size, item count and other properties of a Bloom filter.', complexity: 'O(1)' },
   ),
 ];

@@ -21,7 +21,7 @@ export const BLOOM_FILTERS: Feature = {
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,
   missingCommands: [
-    [/^bf\.debug$/, 'BF.INFO shows the sizes of a filter'],
+    [/^bf\.debug$/, 'BF.INFO shows the capacity and size of a filter'],
     [
       /^(cf|cms|topk|tdigest)\./,
       'Skein has Bloom filters, but no Cuckoo filters, Count-min sketches, Top-K or t-digests',

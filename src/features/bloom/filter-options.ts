@@ -88,8 +88,8 @@ export function shapeOf(options: Options, defaults: FilterParameters): NewFilter
   if (isFixed && expansion !== 0) return 'ERR nonscaling filters cannot expand';
   const shape = { ...shapeFor(errorRate, capacity, expansion), errorRate };
   if (options.isRecord === true) return withinLimits(shape);
-  if (shape.hashes > MAX_HASHES) return 'ERR error rate is too small: the least is about 1e-19';
-  return extentFor(shape, 0).layers === 0 ? 'ERR capacity is too large: a filter takes at most 512 MiB' : shape;
+  if (shape.hashes > MAX_HASHES) return 'ERR error rate is too small: the minimum is about 1e-19';
+  return extentFor(shape, 0).layers === 0 ? 'ERR capacity is too large: a filter can use at most 512 MiB' : shape;
 }
 
 function withinLimits(shape: NewFilter): NewFilter {

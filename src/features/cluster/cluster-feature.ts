@@ -92,7 +92,7 @@ export const CLUSTER: Feature = {
   health: [
     {
       reason: 'cluster-down',
-      text: 'The cluster is down: a slot has no working master, or this node does not reach a majority of the masters.',
+      text: 'The cluster is down: a slot has no working master, or this node cannot reach a majority of the masters.',
       holds: ({ features }) => features.cluster?.view.table.layout()?.isUp !== true,
     },
   ],

@@ -16,22 +16,22 @@ export const CLUSTER_PORTS_SETTINGS = [
 ] as const;
 
 export const CLUSTER_SETTINGS = [
-  yesNo('cluster-enabled', 'no', 'Be a node of a Redis Cluster.', {
+  yesNo('cluster-enabled', 'no', 'Run as a node of a Redis Cluster.', {
     atStart: true,
     listedBefore: 'cluster-announce-ip',
   }),
-  text('cluster-config-file', 'nodes.conf', 'File in dir where the cluster keeps its state.', {
+  text('cluster-config-file', 'nodes.conf', 'File in dir where the node stores the cluster state.', {
     atStart: true,
     mayBeEmpty: true,
   }),
-  integer('cluster-node-timeout', 15000, 0, LONG_MAX, 'Milliseconds of silence after which a node counts as failed.'),
+  integer('cluster-node-timeout', 15000, 0, LONG_MAX, 'Milliseconds without a response after which a node is considered failing.'),
   integer('cluster-port', 0, 0, 65535, 'Port of the cluster bus. 0 = port + 10000.', { atStart: true }),
   integer(
     'cluster-replica-validity-factor',
     10,
     0,
     INT_MAX,
-    'How old the data of a replica may be when it is promoted. 0 = any age.',
+    'Limits how long a replica may have been disconnected from its master and still fail over, in multiples of cluster-node-timeout. 0 = no limit.',
     { alias: 'cluster-slave-validity-factor' },
   ),
   integer(
@@ -39,11 +39,11 @@ export const CLUSTER_SETTINGS = [
     1,
     0,
     INT_MAX,
-    'Replicas that a master keeps when one migrates to another master.',
+    'Minimum number of replicas that a master must keep for another of its replicas to migrate to an orphaned master.',
   ),
   yesNo('cluster-allow-replica-migration', 'yes', 'Let replicas migrate to masters without replicas.'),
-  yesNo('cluster-require-full-coverage', 'yes', 'Refuse commands while a slot has no master.'),
-  yesNo('cluster-replica-no-failover', 'no', 'Replicas never promote themselves.', {
+  yesNo('cluster-require-full-coverage', 'yes', 'Reject commands while any slot has no working master.'),
+  yesNo('cluster-replica-no-failover', 'no', 'Disable automatic failover by this replica.', {
     alias: 'cluster-slave-no-failover',
   }),
   yesNo('cluster-allow-reads-when-down', 'no', 'Answer reads while the cluster is down.'),
@@ -53,9 +53,9 @@ export const CLUSTER_SETTINGS = [
     1000,
     0,
     LONG_MAX,
-    'Finished migrations that CLUSTER GETSLOTMIGRATIONS lists.',
+    'Number of finished migrations that CLUSTER GETSLOTMIGRATIONS lists.',
   ),
-  size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Limit for unsent data on a link of the bus. 0 = no limit.', {
+  size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Maximum send buffer size of a cluster bus link. 0 = no limit.', {
     unsigned: true,
   }),
   text('cluster-announce-human-nodename', '', 'Name of the node in logs.', { check: checkNodeName }),
@@ -63,7 +63,7 @@ export const CLUSTER_SETTINGS = [
     'cluster-preferred-endpoint-type',
     ['ip', 'hostname', 'unknown-endpoint'],
     'ip',
-    'How CLUSTER SLOTS and SHARDS name the nodes.',
+    'Type of node address used in redirections, CLUSTER SLOTS and CLUSTER SHARDS.',
   ),
 ].map((setting) => ({ ...setting, implemented: true }));
 

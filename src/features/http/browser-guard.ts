@@ -12,11 +12,11 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
-const FOREIGN = 'requests of other web sites are refused';
+const FOREIGN = 'cross-site requests are not allowed';
 const NO_PROOF =
-  'a request needs a Bearer token, a password in _token, or the header "Content-Type: application/json": so a foreign web page cannot send it';
+  'a request needs a Bearer token, a password in _token, or the header "Content-Type: application/json", to prevent cross-site request forgery';
 const PUBLIC_NAME =
-  'without a password, the server is only reached by IP address, as localhost, or by a name in .internal, .svc or .test';
+  'without a password, the server can be accessed only by IP address, as localhost, or by a name ending in .internal, .svc or .test';
 const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc))$/;
 
 /**

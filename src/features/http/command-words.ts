@@ -6,7 +6,7 @@
 import type { CommandDirectory, CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { CommandArgument, CommandWords } from './command-frames.ts';
 
-const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
+const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers, starting with the command name';
 const NO_COMMANDS = 'ERR the body must be a JSON array of commands';
 /**
  * Commands that are rejected over HTTP, because they do not send exactly one reply or they change the reply protocol.

@@ -289,7 +289,7 @@ export class HttpClient implements ReplySink {
       return this.sink === null || this.sink.onReplies(buf, start, end);
     } catch (error) {
       // Do not rethrow: the caller is also flushing the replies of other clients.
-      this.server.control.log(`An HTTP answer has failed: ${isError(error) ? error.stack : error}`);
+      this.server.control.log(`Failed to send an HTTP response: ${isError(error) ? error.stack : error}`);
       this.socket.destroy();
       return true;
     }

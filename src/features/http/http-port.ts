@@ -145,7 +145,7 @@ function hasValidHeaders(exchange: HttpExchange): boolean {
   else if (httpVersion !== '1.1') return true;
   else if (headers.host === undefined) exchange.fail(400, 'ERR the request has no Host header');
   else if (headers.expect !== undefined && headers.expect.toLowerCase() !== '100-continue')
-    exchange.fail(417, 'ERR the only expectation that the server can meet is 100-continue');
+    exchange.fail(417, 'ERR unsupported Expect header: only 100-continue is supported');
   else return true;
   return false;
 }

@@ -10,11 +10,11 @@ export const HTTP_SETTINGS = [
     ...OF_PORT,
     opensSockets: true,
   }),
-  custom('http-bind', new AddressesCodec(), '127.0.0.1 -::1', 'Addresses of the HTTP port, as in bind.', {
+  custom('http-bind', new AddressesCodec(), '127.0.0.1 -::1', 'Addresses that the HTTP port listens on, as in bind.', {
     ...OF_PORT,
     opensSockets: true,
   }),
-  yesNo('http-tls', 'no', 'Serve HTTPS in place of HTTP on http-port, with tls-cert-file and tls-key-file.', {
+  yesNo('http-tls', 'no', 'Serve HTTPS instead of HTTP on http-port, using tls-cert-file and tls-key-file.', {
     ...OF_PORT,
     atStart: true,
   }),
@@ -25,7 +25,7 @@ export const HTTP_SETTINGS = [
     'Works like tls-auth-clients, for http-tls. Most browsers and probes have no certificate.',
     { ...OF_PORT, atStart: true },
   ),
-  yesNo('http-open-metrics', 'no', 'Show /metrics to everybody. no = to users who may run INFO.', {
+  yesNo('http-open-metrics', 'no', 'Serve /metrics without authentication. no = only to users who may run INFO.', {
     implemented: true,
   }),
   size('http-max-body', '16mb', 1024, 2 ** 29 - 1, 'Maximum size of the body of an HTTP request.', {

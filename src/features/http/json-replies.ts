@@ -123,7 +123,7 @@ export class JsonReplies {
       const text = JSON.stringify(this.buf.toString('utf8', start, this.pos - 2));
       return isObject ? this.closed(`{"error":${text}`) : this.closed(text);
     }
-    if (type !== PLUS) throw new Error(`a reply of unknown type ${type}`);
+    if (type !== PLUS) throw new Error(`unknown RESP reply type ${type}`);
     const isOk = this.pos - start === 4 && this.buf[start] === 79 && this.buf[start + 1] === 75;
     return open + this.closed(isOk ? '"OK"' : this.string(start, this.pos - 2));
   }

@@ -22,7 +22,7 @@ export function answerStats(exchange: HttpExchange): void {
   if (exchange.path === '/figures') exchange.sendJson(200, JSON.stringify(serverStats(server, figures)));
   else if (exchange.path === '/figures/history')
     exchange.sendJson(200, JSON.stringify(figures.history.read(server.nowMs())));
-  else exchange.fail(404, 'ERR the paths are /figures and /figures/history');
+  else exchange.fail(404, 'ERR unknown path: use /figures or /figures/history');
 }
 
 /**

@@ -99,17 +99,17 @@ const READS = [
     keys: [{ ...READ_KEY, find: { kind: 'range', last: -2, step: 1, limit: 0 } }],
   }),
   read('json.type', -2, jsonType, 'Returns the types of the values at a path.', KEY_AND_PATH),
-  read('json.strlen', -2, jsonStrlen, 'Returns the bytes of the strings at a path.', KEY_AND_PATH),
+  read('json.strlen', -2, jsonStrlen, 'Returns the lengths in bytes of the strings at a path.', KEY_AND_PATH),
   read('json.arrlen', -2, jsonArrlen, 'Returns the lengths of the arrays at a path.', KEY_AND_PATH),
-  read('json.objlen', -2, jsonObjlen, 'Returns the numbers of members of the objects at a path.', KEY_AND_PATH),
-  read('json.objkeys', -2, jsonObjkeys, 'Returns the names in the objects at a path.', KEY_AND_PATH),
+  read('json.objlen', -2, jsonObjlen, 'Returns the number of keys in each object at a path.', KEY_AND_PATH),
+  read('json.objkeys', -2, jsonObjkeys, 'Returns the keys of the objects at a path.', KEY_AND_PATH),
   read('json.resp', -2, jsonResp, 'Returns the values at a path as nested replies.', KEY_AND_PATH),
   read('json.arrindex', -4, jsonArrindex, 'Returns the first index of a value in the arrays at a path.', [
     ...[KEY, PATH, VALUE],
     optional(block('range', integer('start'), optional(integer('stop')))),
   ]),
-  container('json', 'json.debug', '1.0.0', 'Container of commands that look into documents.', [
-    read('memory', -3, jsonDebugMemory, 'Returns the bytes that the values at a path take.', KEY_AND_PATH, {
+  container('json', 'json.debug', '1.0.0', 'A container for JSON debugging commands.', [
+    read('memory', -3, jsonDebugMemory, 'Returns the memory usage of the values at a path.', KEY_AND_PATH, {
       keys: [oneKey(2, 'RO')],
       tips: ['nondeterministic_output'],
     }),
@@ -118,7 +118,7 @@ const READS = [
       '1.0.0',
       'json',
       ['json', 'read'],
-      ['MEMORY <key> [<path>]', '    The bytes that values take.'],
+      ['MEMORY <key> [<path>]', '    Return the memory usage in bytes of the values at <path>.'],
     ),
   ]),
 ];

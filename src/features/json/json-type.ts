@@ -76,7 +76,7 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Generator<void, void> {
-  if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document has no text');
+  if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document does not start with a string value');
   let text: Text;
   try {
     yield* from.stringInParts((bytes) => {
@@ -93,7 +93,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
     throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
   }
   yield* buildDocument(text, sink);
-  if (from.length() !== MODULE_PART.end) throw new DamagedRdbError('a JSON document has more than its text');
+  if (from.length() !== MODULE_PART.end) throw new DamagedRdbError('a JSON document is followed by unexpected data');
 }
 
 /** Builds a document from compact text, yielding after each chunk. Returns the root block. */

@@ -29,7 +29,7 @@ const MIGRATED_KEYS = [
 export const MIGRATE_COMMANDS: CommandSpec[] = [
   command('migrate', '2.6.0', -6, ['write'], MIGRATED_KEYS, {
     summary: 'Moves or copies keys to another server.',
-    complexity: 'That of DUMP and DEL here, and of RESTORE at the target',
+    complexity: 'The cost of DUMP and DEL on this server, plus RESTORE on the target',
     acl: ['keyspace', 'dangerous'],
     history: [
       ['3.0.0', 'Added the `COPY` and `REPLACE` options.'],

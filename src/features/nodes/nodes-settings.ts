@@ -20,10 +20,10 @@ export const NODES_SETTINGS = [
   text(
     'cluster-announce-ip',
     '',
-    'Address that clients and other nodes get for this server. Not set = the one to which they have connected.',
+    'Address announced to clients and other nodes. Not set = the address to which they connected.',
     ANNOUNCED,
   ),
-  text('cluster-announce-hostname', '', 'Host name that CLUSTER names for the nodes.', {
+  text('cluster-announce-hostname', '', 'Host name reported for the nodes in CLUSTER replies.', {
     ...ANNOUNCED,
     check: checkHostname,
   }),
@@ -32,7 +32,7 @@ export const NODES_SETTINGS = [
     0,
     0,
     65535,
-    'The port by which clients reach `port`. With cluster-ports, CLUSTER names the ports after it. 0 = the real port.',
+    'Port announced to clients in place of `port`. With cluster-ports, the following ports are announced as well. 0 = the real port.',
     ANNOUNCED,
   ),
   integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
@@ -41,7 +41,7 @@ export const NODES_SETTINGS = [
     0,
     0,
     65535,
-    'The port by which other nodes reach cluster-port or raft-port. 0 = the real port.',
+    'Port announced to other nodes in place of cluster-port or raft-port. 0 = the real port.',
     ANNOUNCED,
   ),
 ] as const;

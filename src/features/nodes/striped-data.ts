@@ -9,7 +9,7 @@ import { CANNOT_LOAD } from '../../server/main/startup.ts';
 export function refuseStripedData({ dataDirectory, startup }: Acceptor): void {
   if (!dataDirectory.hasDataSet || !dataDirectory.isStriped) return;
   startup.fatal(
-    `${CANNOT_LOAD}: The data set in ${dataDirectory.location.directory} was made in cluster mode, ` +
+    `${CANNOT_LOAD}: The data set in ${dataDirectory.location.directory} was created in cluster mode, ` +
       'so raft and cluster-ports cannot use it. ' +
       'Start without them, run SAVE, stop, and move the directory away. The next start loads the snapshot.',
   );

@@ -58,7 +58,7 @@ export type FirstStep =
   | { kind: 'join'; group: GroupFacts; leader: Member; address: NodeAddress };
 
 const wait = (reason: string): FirstStep => ({ kind: 'wait', reason });
-const STRANGER: PeerAnswer = { kind: 'silent', reason: 'it is a member whose raft-peers has no entry of this list' };
+const STRANGER: PeerAnswer = { kind: 'silent', reason: 'it is a member of another group (its raft-peers shares no entry with this list)' };
 
 /**
  * The bootstrap state machine of one node. In each round, the caller sends the question returned by `beginRound` to all
@@ -131,7 +131,7 @@ export class Founding {
       return { kind: 'accept', group, firstMembers: counting.find(({ isNew }) => isNew)?.members };
     if (isComplete && answers.every(({ members }) => members.nodes.length === 0))
       return wait(`no peer has the data of the group ${group.id}. If its founder is lost, empty all directories`);
-    if (address === null) return wait('no entry of raft-peers leads to this server');
+    if (address === null) return wait('no entry of raft-peers resolves to this server');
     const leader = answers.toSorted((a, b) => b.term - a.term).find((answer) => answer.leader)?.leader;
     if (leader === undefined) return wait(`the group ${group.id} has no leader. A majority of its voters must run`);
     return { kind: 'join', group, leader, address };
@@ -142,11 +142,11 @@ export class Founding {
     const nodes: Member[] = [];
     const silent = answers.flatMap((answer, i) => (answer.kind === 'silent' ? [`${peers[i]}: ${answer.reason}`] : []));
     if (silent.length > 0)
-      return wait(`no peer answers as a member, and a new group needs all peers (${silent.join('; ')})`);
-    if (this.entry < 0) return wait('no entry of raft-peers leads to this server');
+      return wait(`no peer answers as a member, and creating a new group requires all peers (${silent.join('; ')})`);
+    if (this.entry < 0) return wait('no entry of raft-peers resolves to this server');
     for (const [i, peer] of (answers as WaitingPeer[]).entries()) {
-      if (peer.peers.join() !== peers.join()) return wait(`${peers[i]} has other raft-peers: ${peer.peers}`);
-      if (nodes.some(({ id }) => id === peer.node)) return wait(`${peers[i]} leads to the server of another entry`);
+      if (peer.peers.join() !== peers.join()) return wait(`${peers[i]} has a different raft-peers setting: ${peer.peers}`);
+      if (nodes.some(({ id }) => id === peer.node)) return wait(`${peers[i]} resolves to the same server as another entry of raft-peers`);
       if (peer.address === null) return wait(`${peers[i]} has not found itself in raft-peers yet`);
       if (peer.hasData && i > 0) return wait(`${peers[i]} has data, which only the first peer may have`);
       nodes.push({ id: peer.node, ...peer.address, isVoter: true });

@@ -54,24 +54,24 @@ export const RAFT_HEALTH: readonly HealthCheck[] = [
   { reason: 'disk-full', text: 'The disk of the Raft log is full.', holds: (source) => hasDisk(source, 'full') },
   {
     reason: 'disk-failed',
-    text: 'The disk of the Raft log has failed. This member takes no part until it is restarted.',
+    text: 'The disk of the Raft log has failed. This member does not participate in the group until it is restarted.',
     holds: (source) => hasDisk(source, 'failed'),
   },
   {
     reason: 'disk-failed',
-    text: 'The disk of the Raft log hangs: a write has not ended for ten election timeouts.',
+    text: 'The disk of the Raft log hangs: a write has not completed within ten election timeouts.',
     holds: (source) => hasDisk(source, 'hanging'),
   },
   { reason: 'raft-no-group', text: 'This server has not founded or joined its group yet.', holds: stands('no-group') },
   { reason: 'raft-removed', text: 'This server is no longer a member of its group.', holds: stands('removed') },
   {
     reason: 'raft-no-address',
-    text: 'Neither an entry of raft-peers nor the address that the group knows leads to this member, so it cannot lead.',
+    text: 'This member is reachable neither at an entry of raft-peers nor at its recorded address, so it cannot become leader.',
     holds: ({ features }) => features.raft?.node.read()?.lacksAddress === true,
   },
   {
     reason: 'raft-no-majority',
-    text: 'This member knows no leader: it does not reach a majority of the voters, or they are electing one.',
+    text: 'This member has no known leader: it cannot reach a majority of the voters, or an election is in progress.',
     holds: stands('no-leader'),
   },
   {
@@ -80,5 +80,5 @@ export const RAFT_HEALTH: readonly HealthCheck[] = [
     holds: ({ features }) => features.raft?.isRepairing === true,
   },
   { reason: 'raft-behind', text: 'This server is not a voter of its group.', holds: stands('learner') },
-  { reason: 'raft-behind', text: 'This member lacks writes that the group has committed.', holds: stands('behind') },
+  { reason: 'raft-behind', text: 'This member has not yet applied all writes that the group has committed.', holds: stands('behind') },
 ];

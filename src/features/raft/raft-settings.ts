@@ -60,20 +60,20 @@ export const RAFT_SETTINGS = [
   yesNo(
     'raft',
     'no',
-    'Be a member of a Raft group. The first start without raft-peers or raft-join makes a new group.',
+    'Run as a member of a Raft group. The first start without raft-peers or raft-join creates a new group.',
     { ...AT_START, listedBefore: 'cluster-announce-ip' },
   ),
   text(
     'raft-peers',
     '',
-    'All members, as host or host:port for clients, separated by commas. Give all the same list. Turns raft on.',
+    'Client addresses of all members (host or host:port), separated by commas. Use the same list on every member. Turns raft on.',
     {
       ...AT_START,
       check: checkPeers,
       turnsOn: 'raft',
     },
   ),
-  text('raft-join', '', 'host:port where any member serves clients. The first start joins its group. Turns raft on.', {
+  text('raft-join', '', 'Client address (host:port) of any member. The first start joins its group. Turns raft on.', {
     ...AT_START,
     check: checkMember,
     turnsOn: 'raft',
@@ -81,23 +81,23 @@ export const RAFT_SETTINGS = [
   text(
     'raft-rescue',
     '',
-    'The id of a group that has lost its majority for good. This member makes a new group with its data.',
+    'The id of a group that has permanently lost its majority. This member creates a new group from its own data.',
     AT_START,
   ),
-  integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
+  integer('raft-port', 0, 0, 65535, 'TCP port for Raft traffic between members. 0 = port + 10000.', AT_START),
   integer(
     'raft-regions',
     1,
     1,
     64,
-    'Regions split until there are this many, and never merge. One voter with this setting is enough.',
+    'Number of regions, each with its own log and leader. Regions split up to this number and never merge. Setting it on one voter is enough.',
     { ...ANY_TIME, isOnlyChecked: true },
   ),
   choice(
     'raft-redirect',
     ['proxy', 'moved'],
     'proxy',
-    'A follower passes commands on to the leader, or answers MOVED.',
+    'Whether a follower forwards commands to the leader (proxy) or replies with MOVED (moved).',
     ANY_TIME,
   ),
   integer(
@@ -105,7 +105,7 @@ export const RAFT_SETTINGS = [
     3000,
     0,
     3_600_000,
-    'Milliseconds that a command waits for a leader before CLUSTERDOWN.',
+    'Milliseconds that a command waits for a leader before it fails with CLUSTERDOWN.',
     ANY_TIME,
   ),
   integer(
@@ -113,16 +113,16 @@ export const RAFT_SETTINGS = [
     1000,
     0,
     3_600_000,
-    'Greatest age in milliseconds of what a follower shows after READONLY.',
+    'Maximum staleness, in milliseconds, of the data that a follower serves after READONLY.',
     ANY_TIME,
   ),
-  text('raft-name', 'mymaster', 'The name of the master for Sentinel clients.', ANY_TIME),
+  text('raft-name', 'mymaster', 'The master name that Sentinel clients ask for.', ANY_TIME),
   integer(
     'raft-election-timeout',
     600,
     50,
     60_000,
-    'Milliseconds without a leader, at least, before an election. If it is not given, that of the founding counts.',
+    'Minimum milliseconds without a leader before an election starts. If not set, the value with which the group was created applies.',
     ANY_TIME,
   ),
   size(
@@ -130,7 +130,7 @@ export const RAFT_SETTINGS = [
     '64mb',
     1024,
     LONG_MAX,
-    'A region takes a snapshot when its log has grown by this, and by the size of its last snapshot.',
+    'A region takes a snapshot when its log has grown by this size, and at least by the size of its last snapshot.',
     ANY_TIME,
   ),
   size(
@@ -138,7 +138,7 @@ export const RAFT_SETTINGS = [
     '64mb',
     0,
     LONG_MAX,
-    'Log that stays before a snapshot, for members that are behind.',
+    'Amount of log kept after a snapshot has covered it, so that lagging members can catch up without the snapshot.',
     ANY_TIME,
   ),
   size(
@@ -146,14 +146,14 @@ export const RAFT_SETTINGS = [
     '8mb',
     0,
     LONG_MAX,
-    'Disk space held back for the log of a full disk. Space for the next snapshot is held back, too. 0 = neither.',
+    'Disk space reserved for the Raft log in case the disk fills up. Space for the next snapshot is reserved in addition. 0 = no reserve.',
     ANY_TIME,
   ),
   choice(
     'raft-reads',
     ['log', 'index', 'lease'],
     'index',
-    'How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise.',
+    'How the leader confirms reads: by a log entry, a heartbeat round (index) or its lease. CLIENT CONSISTENCY overrides it.',
     ANY_TIME,
   ),
 ] as const;

@@ -259,7 +259,7 @@ export class Region implements DriverContext {
     this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);
     this.data.narrow(this.shards);
     child.core.beginNewGroup(this.core.role === 'leader', host.nowMs());
-    this.report(`gave the shards ${given.first} to ${given.end - 1} to region ${number}`);
+    this.report(`split off shards ${given.first} to ${given.end - 1} as region ${number}`);
     this.family.add(child);
   }
 
@@ -333,13 +333,13 @@ export class Region implements DriverContext {
         if (this.core.leadership === leadership) this.core.stepDown(this.host.nowMs());
       });
     } else if (this.disks.takeHandOver(leadership, nowMs))
-      this.handOver(NOBODY, this.reportFailure('hand over to a node with disk space'));
+      this.handOver(NOBODY, this.reportFailure('transfer leadership to a node with free disk space'));
     else if (stale !== NOBODY && this.isReadyForTask)
-      this.tasks.setVoter(stale, false, this.reportFailure(`make node ${stale} a learner`));
+      this.tasks.setVoter(stale, false, this.reportFailure(`demote node ${stale} to learner`));
     else if (applicant !== NOBODY && !this.wantsSplit && this.disks.mayLead(leadership, applicant))
-      this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
+      this.handOver(applicant, this.reportFailure(`transfer leadership to node ${applicant}`));
     else if (learner !== NOBODY && this.isReadyForTask)
-      this.tasks.setVoter(learner, true, this.reportFailure(`make node ${learner} a voter`));
+      this.tasks.setVoter(learner, true, this.reportFailure(`promote node ${learner} to voter`));
   }
 
   /** Returns a callback that logs the failure of a task that nobody waits for. */
@@ -362,7 +362,7 @@ export class Region implements DriverContext {
   private pursueTakeOver(nowMs: number): void {
     if (this.status.serves) for (let left = this.takeOvers.length; left > 0; left--) this.takeOvers.shift()!.done(null);
     else if (nowMs > this.takeOvers.peekFront()!.untilMs)
-      this.takeOvers.shift()!.done(new Error('the leader did not hand over'));
+      this.takeOvers.shift()!.done(new Error('the leader did not transfer leadership in time'));
     else if (nowMs >= this.askAtMs && this.isFresh(nowMs)) {
       this.askAtMs = nowMs + 3 * this.host.timing.electionMs;
       this.core.askForTransfer();

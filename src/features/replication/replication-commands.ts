@@ -38,7 +38,7 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
     arguments: [MASTER],
     ...deprecated('5.0.0', '`REPLICAOF`'),
   }),
-  command('role', '2.8.12', 1, ANY_STATE, 'Tells the part that the server plays in replication.', role, {
+  command('role', '2.8.12', 1, ANY_STATE, 'Returns the replication role of the server.', role, {
     acl: ['admin', 'dangerous'],
   }),
   command('failover', '6.2.0', -1, [...ADMIN, 'stale'], 'Makes a replica the new master.', failover, {
@@ -52,18 +52,18 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
     arguments: [text('replicationid'), integer('offset')],
   }),
   command('sync', '1.0.0', 1, LINK, 'Starts replication; sent by old replicas.', sync),
-  command('replconf', '3.0.0', -1, REPORTS, 'Tells a master about its replica; for replicas.', replconf, {
+  command('replconf', '3.0.0', -1, REPORTS, 'Configures the replication link; sent by replicas.', replconf, {
     docFlags: ['syscmd'],
   }),
   waiter('wait', '3.0.0', 3, ['blocking'], [], {
-    summary: 'Waits until replicas have what this connection has written.',
+    summary: 'Waits until replicas have acknowledged the writes of this connection.',
     complexity: 'O(1)',
     arguments: [integer('numreplicas'), integer('timeout')],
     tips: ['request_policy:all_shards', 'response_policy:agg_min'],
     session: wait,
   }),
   waiter('waitaof', '7.2.0', 4, ['blocking'], [], {
-    summary: 'Waits until what this connection has written is on stable storage, here and at replicas.',
+    summary: 'Waits until the writes of this connection are fsynced to the AOF, locally and on replicas.',
     complexity: 'O(1)',
     arguments: [integer('numlocal'), integer('numreplicas'), integer('timeout')],
     tips: ['request_policy:all_shards', 'response_policy:agg_min'],

@@ -30,7 +30,7 @@ export const OWN_REPLICATION_SETTINGS = [
   yesNo(
     'replica-ignore-apply-errors',
     'no',
-    "Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected.",
+    "Skip writes from the master that fail on this replica, letting its data diverge. no = stop replicating, and become ineligible for failover.",
     { implemented: true },
   ),
   integer(
@@ -38,7 +38,7 @@ export const OWN_REPLICATION_SETTINGS = [
     60,
     0,
     86400,
-    'Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff.',
+    'Maximum retry delay in seconds after consecutive failed full synchronizations; the delay doubles with each failure. 0 = no backoff.',
     { implemented: true },
   ),
   size(
@@ -46,14 +46,14 @@ export const OWN_REPLICATION_SETTINGS = [
     '0',
     0,
     2 ** 30,
-    'Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait.',
+    'Writes wait while a replica lags by more than this many bytes. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait.',
     { implemented: true },
   ),
   choice(
     'repl-dialect',
     ['auto', ...PEER_DIALECT_NAMES],
     'auto',
-    'What replicas other than Skein get. auto = what the first of them knows. After a change they need a full synchronization.',
+    'Data format sent to replicas other than Skein. auto = the format that the first such replica supports. After a change they need a full synchronization.',
     { implemented: true },
   ),
   size('feed-backlog-size', '0', 0, 2 ** 31, 'Bytes of changes that are kept for FEED READ. 0 = no change feed.', {
@@ -89,7 +89,7 @@ export const REPLICATION_SETTINGS = [
   yesNo(
     'replica-ignore-disk-write-errors',
     'no',
-    'Keep replicating when the disk cannot be written, while the journal has room in memory. no = wait for the disk.',
+    'Keep replicating when the AOF cannot be written, until its buffer in memory is full. no = wait for the disk.',
     { implemented: true },
   ),
   integer('replica-priority', 100, 0, INT_MAX, 'Sentinel promotes the replica with the lowest number. 0 = never.', {
@@ -104,7 +104,7 @@ export const REPLICATION_SETTINGS = [
     alias: 'slave-announce-port',
     implemented: true,
   }),
-  integer('min-replicas-to-write', 0, 0, INT_MAX, 'Refuse writes with fewer healthy replicas. 0 = never.', {
+  integer('min-replicas-to-write', 0, 0, INT_MAX, 'Reject writes while fewer than this many replicas are healthy. 0 = never.', {
     alias: 'min-slaves-to-write',
     implemented: true,
   }),
@@ -112,7 +112,7 @@ export const REPLICATION_SETTINGS = [
     alias: 'min-slaves-max-lag',
     implemented: true,
   }),
-  size('repl-backlog-size', '1mb', 1, LONG_MAX, 'Size of the buffer for replicas that reconnect (at least 16 KiB).', {
+  size('repl-backlog-size', '1mb', 1, LONG_MAX, 'Size of the backlog for partial resynchronization (at least 16 KiB).', {
     clamp: [16384, Number.MAX_VALUE],
     implemented: true,
   }),
@@ -121,17 +121,17 @@ export const REPLICATION_SETTINGS = [
     3600,
     0,
     LONG_MAX,
-    'Seconds without replicas after which the buffer is freed. 0 = never.',
+    'Seconds without replicas after which the backlog is freed. 0 = never.',
     { implemented: true },
   ),
-  integer('repl-timeout', 60, 1, INT_MAX, 'Seconds of silence after which a replication link is closed.', {
+  integer('repl-timeout', 60, 1, INT_MAX, 'Seconds without data after which a replication link is closed.', {
     implemented: true,
   }),
   integer('repl-ping-replica-period', 10, 1, INT_MAX, 'Seconds between pings to replicas.', {
     alias: 'repl-ping-slave-period',
     implemented: true,
   }),
-  yesNo('repl-disable-tcp-nodelay', 'no', 'Send fewer packets to replicas, but later.'),
+  yesNo('repl-disable-tcp-nodelay', 'no', 'Disable TCP_NODELAY for replicas: fewer packets, but more latency.'),
   yesNo('repl-diskless-sync', 'yes', 'Send snapshots to replicas without writing them to disk.', { implemented: true }),
   integer('repl-diskless-sync-delay', 5, 0, INT_MAX, 'Seconds to wait for more replicas before a diskless transfer.', {
     implemented: true,
@@ -148,7 +148,7 @@ export const REPLICATION_SETTINGS = [
     'repl-diskless-load',
     ['disabled', 'on-empty-db', 'swapdb', 'flushdb', 'flush-before-load'],
     'disabled',
-    'Load snapshots from the master without writing them to disk: never, if there is no data, beside the old data (swapdb), or in its place (flushdb, which Valkey calls flush-before-load).',
+    'Load snapshots from the master without writing them to disk: never (disabled), only if there is no data (on-empty-db), while keeping the old data (swapdb), or after flushing it (flushdb, which Valkey calls flush-before-load).',
     { notWhileLoading: true, implemented: true },
   ),
   yesNo('tls-replication', 'no', 'Use TLS for the connection to the master.', { implemented: true }),

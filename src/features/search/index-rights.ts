@@ -26,6 +26,6 @@ export function checkRights(
   const command = server.commands.lookup(args) ?? server.commands.lookupOwn(args)!;
   if (!mayUsePrefixes(user, command, args, INDEXED_DB, { prefixes, use: KEY_USE[use] }))
     throw new SearchError(
-      `NOPERM This needs the right to ${use} all keys with the prefixes of the index, in database 0`,
+      `NOPERM This command requires permission to ${use} all keys in database 0 that match the prefixes of the index`,
     );
 }

@@ -72,7 +72,7 @@ function definer(
     isWrapped: true,
     recordedAs: redisNamesOf(name),
     runsOnClientThread: true,
-    complexity: 'O(1); the keys are read in steps',
+    complexity: 'O(1); existing keys are indexed incrementally',
     ...details,
   });
 }
@@ -163,12 +163,12 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     AGGREGATE_ARGUMENTS,
   ),
   {
-    ...query('ft.hybrid', -7, ftHybrid, 'Searches by words and by a vector, and merges the hits.', HYBRID_ARGUMENTS),
+    ...query('ft.hybrid', -7, ftHybrid, 'Runs a text search and a vector search, and combines their results.', HYBRID_ARGUMENTS),
     since: '8.4.0',
     // The reply contains the command's execution time.
     tips: NONDETERMINISTIC,
   },
-  container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
+  container('search', 'ft.cursor', '1.1.0', 'A container for FT.AGGREGATE cursor commands.', [
     cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION]),
     cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
     helpCommand(
@@ -179,33 +179,33 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       [
         ...[
           'READ <index> <cursor> [COUNT <count>]',
-          '    The next rows.',
+          '    Return the next rows of a cursor.',
           'DEL <index> <cursor>',
-          '    Ends a cursor.',
+          '    Delete a cursor.',
         ],
       ],
     ),
   ]),
   { ...query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]), acl: DANGEROUS },
-  container('search', 'ft.config', '1.0.0', 'The settings of search, under their older names.', [
+  container('search', 'ft.config', '1.0.0', 'A container for search configuration commands.', [
     family('get', '1.0.0', 3, ['module'], [], {
-      summary: 'Returns options of search.',
+      summary: 'Returns search options, by their names from before Redis 8.',
       complexity: 'O(1)',
       arguments: [text('option')],
       acl: ADMIN,
       session: ftConfigGet,
     }),
     family('set', '1.0.0', 4, ['admin', 'noscript', 'module'], [], {
-      summary: 'Changes an option of search.',
+      summary: 'Sets a search option, by its name from before Redis 8.',
       complexity: 'O(1)',
       arguments: [text('option'), text('value')],
       session: ftConfigSet,
     }),
     helpCommand('FT.CONFIG', '1.0.0', 'search', ADMIN, [
       'GET <option>',
-      '    The options whose names fit a pattern.',
+      '    Return the options whose names match the glob-style pattern <option>.',
       'SET <option> <value>',
-      '    Change one.',
+      '    Set <option> to <value>.',
     ]),
   ]),
 ];

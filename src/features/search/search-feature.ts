@@ -25,10 +25,10 @@ export const SEARCH: Feature = {
   aclCategories: ['search'],
   commands: [...SEARCH_COMMANDS, ...SUGGESTION_COMMANDS],
   missingCommands: [
-    [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'only the servers of Redis send this to each other'],
+    [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'this is an internal command that only Redis servers send to each other'],
     [
       /^ft\.(drop|add|m?get|del|profile|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
-      'Skein does not have this part of search',
+      'Skein does not implement this search command',
     ],
   ],
   types: [SUGGESTIONS_TYPE],

@@ -20,7 +20,7 @@ export const SEARCH_SETTINGS = [
     30_000,
     0,
     LONG_MAX,
-    'Milliseconds of work after which a query without TIMEOUT gets an error. 0 = no limit.',
+    'Milliseconds of execution time after which a query without TIMEOUT fails. 0 = no limit.',
     { moduleArgument: 'TIMEOUT', implemented: true },
   ),
   integer('search-default-dialect', 1, 1, 2, 'The dialect of a query without DIALECT.', {
@@ -31,7 +31,7 @@ export const SEARCH_SETTINGS = [
     'search-default-scorer',
     SCORERS,
     'BM25STD',
-    'The scorer of a query without SCORER. Redis 8 has BM25STD, Redis Stack had TFIDF.',
+    'The scorer of a query without SCORER. Redis 8 defaults to BM25STD, Redis Stack to TFIDF.',
     { moduleArgument: 'DEFAULT_SCORER', implemented: true },
   ),
   integer(
@@ -50,7 +50,7 @@ export const SEARCH_SETTINGS = [
     'Maximum count in a LIMIT of FT.AGGREGATE and FT.HYBRID. The default means no limit.',
     { moduleArgument: 'MAXAGGREGATERESULTS', implemented: true, clamp: [0, UNLIMITED_ROWS] },
   ),
-  integer('search-min-prefix', 2, 1, INT_MAX, 'A prefix, suffix or infix with fewer bytes finds nothing.', {
+  integer('search-min-prefix', 2, 1, INT_MAX, 'Minimum bytes in a prefix, suffix or infix query. Shorter ones match nothing.', {
     moduleArgument: 'MINPREFIX',
     implemented: true,
   }),
@@ -59,7 +59,7 @@ export const SEARCH_SETTINGS = [
     300_000,
     1,
     LONG_MAX,
-    'Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less.',
+    'Milliseconds after which an idle cursor is deleted. MAXIDLE can only lower this limit.',
     { moduleArgument: 'CURSOR_MAX_IDLE', implemented: true, clamp: [1, INT_MAX] },
   ),
   integer(
@@ -100,7 +100,7 @@ export const SEARCH_SETTINGS = [
     moduleArgument: 'MULTI_TEXT_SLOP',
     missingFeature: 'configurable distance between array elements',
   }),
-  integer('search-bm25std-tanh-factor', 4, 1, 10_000, 'The factor of a query without BM25STD_TANH_FACTOR.', {
+  integer('search-bm25std-tanh-factor', 4, 1, 10_000, 'Default BM25STD_TANH_FACTOR of the BM25STD.TANH scorer.', {
     moduleArgument: 'BM25STD_TANH_FACTOR',
     missingFeature: 'configurable default for BM25STD_TANH_FACTOR',
   }),

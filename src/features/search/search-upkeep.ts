@@ -145,7 +145,7 @@ class Upkeep {
     const [name] = names;
     names.clear();
     this.warn(
-      `The index ${JSON.stringify(shown(name))} is incomplete, because there is not enough memory for it. Its queries fail until there is more, or it is dropped.`,
+      `The index ${JSON.stringify(shown(name))} is incomplete, because there is not enough memory for it. Its queries will fail until you free memory, raise the memory limit, or drop the index.`,
     );
   }
 

@@ -66,7 +66,7 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
     else if (!args.equalsIgnoreCase(arg, 'cas')) throw new VectorSetError('ERR invalid option after element');
   }
   const inputDimensions = reduced === 0 ? 0 : vector.length;
-  const shape = { dimensions: reduced || vector.length, inputDimensions, quantization, links };
+  const shape: Shape = { dimensions: reduced || vector.length, inputDimensions, quantization, links };
   return { shape, vector, name: textArgument(args, next), attributes, effort };
 }
 

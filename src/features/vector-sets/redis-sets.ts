@@ -51,14 +51,14 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
   const [dimensions, count, options, flags] = Array.from({ length: 4 }, () => readNumberPart(from));
   const [quantization, links] = [QUANTIZATIONS[options % 256], Math.floor(options / 256)];
   if (quantization === undefined || flags > FLAG.projection + FLAG.attributes)
-    refuseModuleValue(REDIS_SET_ID, 'a vector set has options that Redis 8.8 does not have');
+    refuseModuleValue(REDIS_SET_ID, 'a vector set uses options that Redis 8.8 does not support');
   const hasProjection = (flags & FLAG.projection) !== 0;
   const widest = hasProjection ? readNumberPart(from) : dimensions;
   check(dimensions > 0 && dimensions <= widest && widest <= MAX_DIMENSIONS, 'invalid dimensions');
   check(links >= LINKS.min && links <= LINKS.max, 'invalid options');
-  const shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, links };
+  const shape: Shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, links };
   if (hasProjection && !(yield* readsUsualMatrix(from, shape)))
-    refuseModuleValue(REDIS_SET_ID, 'a vector set has another matrix for REDUCE than Redis 8.8 makes');
+    refuseModuleValue(REDIS_SET_ID, 'a vector set uses a different projection matrix for REDUCE than Redis 8.8');
   const sets = vectorSetsOf(sink.ks);
   sink.reserve(sets.growthBytes(0, shape, 0));
   const root = sets.create(shape);
@@ -67,7 +67,7 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
     const name = yield* readStringPart(from, MAX_TEXT_BYTES);
     const attributes = (flags & FLAG.attributes) === 0 ? null : yield* readStringPart(from, MAX_TEXT_BYTES);
     const stored = yield* readStored(from, shape);
-    check(sets.find(root, name) === 0, 'an element twice');
+    check(sets.find(root, name) === 0, 'a duplicate element');
     sink.reserve(sets.growthBytes(root, shape, name.length + (attributes?.length ?? 0)));
     const element = sets.add(root, name, stored);
     // Like Redis, loads an empty string as no attributes.
@@ -85,7 +85,7 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
 function* readsUsualMatrix(from: RdbReader, { dimensions, inputDimensions }: Shape): Generator<void, boolean> {
   const entries = dimensions * inputDimensions;
   const matrix = yield* readStringPart(from, 4 * entries);
-  check(matrix.length === 4 * entries, 'a matrix of the wrong length');
+  check(matrix.length === 4 * entries, 'a projection matrix of the wrong size');
   const root = Math.sqrt(inputDimensions);
   for (let at = 0; at < entries; at++) {
     let sign = 1;
@@ -103,7 +103,7 @@ function* readStored(from: RdbReader, shape: Shape): Generator<void, Buffer> {
   const numbers = yield* readStringPart(from, stored.length - NUMBERS_AT);
   check(numbers.length === stored.length - NUMBERS_AT, 'a vector of the wrong length');
   const count = readNumberPart(from);
-  check(count > 0, 'a vector without a length');
+  check(count > 0, 'a vector without a norm');
   for (let left = count - 1; left > 0; left--) {
     expectPart(from, 'unsigned');
     from.lengthOrForm();

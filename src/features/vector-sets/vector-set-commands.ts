@@ -94,7 +94,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     freesOnly: true,
   }),
   command('vsetattr', 4, ['write', 'denyoom', 'fast'], vsetattr, [ELEMENT, text('attributes')], {
-    summary: 'Sets the JSON attributes of an element. An empty text removes them.',
+    summary: 'Sets the JSON attributes of an element. An empty string removes them.',
     complexity: LOOK_UP,
   }),
   command('vsim', -4, ['readonly'], vsim, VSIM_ARGUMENTS, {
@@ -105,7 +105,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     runsOnClientThread: true,
   }),
   command('vlinks', -3, ['readonly'], vlinks, [ELEMENT, optionalToken('WITHSCORES')], {
-    summary: 'Returns the neighbours of an element in each layer of the graph.',
+    summary: 'Returns the neighbors of an element in each layer of the HNSW graph.',
     complexity: 'O(M) for M links; O(D * N) for one of N elements of D dimensions that is not in the graph',
     steps: vlinksSteps,
     sharesSteps: true,
@@ -124,7 +124,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
   }),
   command('vemb', -3, ['readonly', 'fast'], vemb, [ELEMENT, optionalToken('RAW')], {
-    summary: 'Returns the vector of an element, as far as its quantization has kept it.',
+    summary: 'Returns the vector of an element, as precisely as its quantization allows.',
     complexity: 'O(D + log N) for N elements of D dimensions',
   }),
   command('vgetattr', 3, ['readonly', 'fast'], vgetattr, [ELEMENT], {
@@ -132,7 +132,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     complexity: LOOK_UP,
   }),
   command('vismember', 3, ['readonly'], vismember, [ELEMENT], {
-    summary: 'Tells whether a vector set has an element.',
+    summary: 'Determines whether an element belongs to a vector set.',
     complexity: LOOK_UP,
     since: '8.2.0',
   }),
@@ -142,7 +142,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     tips: NONDETERMINISTIC,
   }),
   command('vrange', -4, ['readonly'], vrange, [text('start'), text('end'), optional(integer('count'))], {
-    summary: 'Returns the elements of a vector set whose names are in a range, in their order.',
+    summary: 'Returns the elements of a vector set whose names are in a range, in lexicographical order.',
     complexity: 'O(M * log N) for M of N elements',
     since: '8.4.0',
   }),

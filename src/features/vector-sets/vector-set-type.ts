@@ -112,7 +112,7 @@ function check(isValid: boolean, what: string): void {
 
 function readShape(from: RdbReader): Shape {
   const [dimensions, inputDimensions, quantization, links] = SAVED_WORDS.map(() => {
-    check(from.length() === MODULE_PART.unsigned, 'no sizes');
+    check(from.length() === MODULE_PART.unsigned, 'an invalid header');
     return from.length();
   });
   const widest = inputDimensions || dimensions;
@@ -144,9 +144,9 @@ function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
     const stored = readBytes(from, from.length());
     check(stored.length === storedBytes(shape), 'a vector of the wrong length');
     const length = stored.readDoubleLE(0);
-    check(length > 0 && length < MAX_LENGTH, 'a vector without a length');
+    check(length > 0 && length < MAX_LENGTH, 'a vector with an invalid norm');
     check(decode(shape, stored, 0, scratchVector(shape.dimensions)), 'a number that is not finite');
-    check(sets.find(root, name) === 0, 'an element twice');
+    check(sets.find(root, name) === 0, 'a duplicate element');
     sink.reserve(sets.growthBytes(root, shape, name.length));
     const element = sets.add(root, name, stored);
     part = from.length();
@@ -158,7 +158,7 @@ function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
     }
     yield;
   }
-  check(sets.count(root) > 0, 'no element');
+  check(sets.count(root) > 0, 'no elements');
 }
 
 function digestSet(digest: Buffer, sets: VectorSets, root: number): void {

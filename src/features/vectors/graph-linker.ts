@@ -247,7 +247,7 @@ export class GraphLinker {
    *
    * A candidate that is closer to an already selected neighbor than to `own` is pruned, because a search reaches it
    * through that neighbor; this spreads the links in all directions. Pruned candidates then fill the remaining
-   * capacity, because the center of a cluster is close to all its rows, but its own lists cannot link back to all of
+   * capacity, because the centre of a cluster is close to all its rows, but its own lists cannot link back to all of
    * them.
    */
   private *choose({ links, distances }: Neighbours, count: number, own: number): Work<number[]> {

@@ -93,7 +93,7 @@ export class Kernel {
   constructor(api: WebAssemblyApi | undefined) {
     let buffer: ArrayBuffer;
     try {
-      if (api === undefined) throw new Error('this process has no WebAssembly');
+      if (api === undefined) throw new Error('this process has no WebAssembly support');
       // A WebAssembly.Memory reserves gigabytes of address space, which fails under `ulimit -v`. Compiling the module
       // fails on a CPU without SIMD.
       const memory = new api.Memory({ initial: PAGES, maximum: PAGES });
@@ -124,7 +124,7 @@ export class Kernel {
 
   /**
    * Sets the query for `multiply`. `codes` contains the query's codes for plain rows, followed by its codes for
-   * centered rows.
+   * centred rows.
    */
   setQueries(codes: Int16Array): void {
     this.queries.set(codes);

@@ -1,10 +1,10 @@
-;; The products of rounded rows (vector-rows.ts) with a rounded query. kernel.ts has these instructions as bytes, and a test compares them.
+;; Inner products of quantized rows (row-layout.ts) with a quantized query. kernel.ts contains the assembled module, and a test compares the two.
 (module
   (import "kernel" "memory" (memory 1))
 
-  ;; Multiplies the codes of two rows with $count int16 at $query, and writes two f64 to $out. The rows share each load of the query, which
-  ;; saves a quarter of the time. $count is a multiple of 32, and the codes of a row are int8 that begin at its byte 24.
-  ;; Each of the four lanes sums a quarter of the products, and the caller keeps that within an int32.
+  ;; Computes the inner products of two rows with the $count int16 codes at $query, and writes two f64 to $out. Both rows use each load of
+  ;; the query, which saves a quarter of the time. $count is a multiple of 32. The codes of a row are int8 and start at its byte 24.
+  ;; Each of the four lanes accumulates a quarter of the products; the caller must ensure that these sums fit an int32.
   (func $products (param $first i32) (param $second i32) (param $query i32) (param $count i32) (param $out i32)
     (local $a v128) (local $b v128) (local $q v128) (local $end i32)
     (local.set $end (i32.add (local.get $first) (local.get $count)))
@@ -33,7 +33,7 @@
         (f64x2.convert_low_i32x4_s (i8x16.shuffle 8 9 10 11 24 25 26 27 8 9 10 11 24 25 26 27 (local.get $a) (local.get $b)))
         (f64x2.convert_low_i32x4_s (i8x16.shuffle 12 13 14 15 28 29 30 31 12 13 14 15 28 29 30 31 (local.get $a) (local.get $b)))))))
 
-  ;; Returns the product of the first $count codes of two rows. $count is a multiple of 8, and the sum fits an int32.
+  ;; Returns the inner product of the first $count codes of two rows. $count must be a multiple of 8, and the sum must fit an int32.
   (func (export "product") (param $a i32) (param $b i32) (param $count i32) (result i32)
     (local $sum v128) (local $end i32)
     (local.set $end (i32.add (local.get $a) (i32.and (local.get $count) (i32.const -32))))
@@ -59,13 +59,13 @@
       (i32.add (i32x4.extract_lane 0 (local.get $sum)) (i32x4.extract_lane 1 (local.get $sum)))
       (i32.add (i32x4.extract_lane 2 (local.get $sum)) (i32x4.extract_lane 3 (local.get $sum)))))
 
-  ;; Writes one f64 to $out for each of $rows rows, and perhaps one more. The first two bits of a row are its kind: 0 is skipped, and 1
-  ;; and 2 choose one of the two queries, which have $count int16 each and begin at address 0.
+  ;; Writes one f64 inner product to $out for each of $rows rows, and may overwrite one further f64. The lowest two bits of a row are its
+  ;; kind: kind 0 is skipped, and kinds 1 and 2 select one of the two queries, which contain $count int16 each and start at address 0.
   (func (export "multiply") (param $row i32) (param $rows i32) (param $rowBytes i32) (param $count i32) (param $out i32)
     (local $kind i32) (local $taken i32)
     (loop $next
       (local.set $kind (i32.and (i32.load (local.get $row)) (i32.const 3)))
-      ;; A row without a next one of its kind is paired with itself.
+      ;; $products processes two rows. A row that is not followed by a row of the same kind is passed twice.
       (local.set $taken (i32.const 1))
       (if (i32.gt_u (local.get $rows) (i32.const 1))
         (then (if (i32.eq (local.get $kind) (i32.and (i32.load (i32.add (local.get $row) (local.get $rowBytes))) (i32.const 3)))

@@ -2,7 +2,7 @@
  * Estimates distances between quantized rows, from copies in the *slots* of the kernel's memory. The estimates only
  * guide graph construction and traversal, and never appear in results.
  *
- * A row represents k × c + r, where c is the table's center and k is 1 for a centered row, otherwise 0. For L2 and
+ * A row represents k × c + r, where c is the table's centre and k is 1 for a centred row, otherwise 0. For L2 and
  * COSINE the estimate is the squared Euclidean distance of the quantized vectors, and for IP their negated inner
  * product. The Euclidean form is more accurate for close vectors, because its error shrinks with their distance.
  */
@@ -62,7 +62,7 @@ export class RowDistances {
   private root = 0;
   private blocks: Int32Array;
   private blocksAt = 0;
-  /** The center, quantized as a plain row on first use. The center of a table with centered rows never changes. */
+  /** The centre, quantized as a plain row on first use. The centre of a table with centred rows never changes. */
   private centre: Buffer | null = null;
   private hasCentre = false;
 
@@ -169,7 +169,7 @@ export class RowDistances {
     return (this.kernel.i32[(at + ROW.kind) >> 2] & KIND_MASK) === KIND.centred;
   }
 
-  /** Returns the inner product of the quantized parts (r) of two rows, without the center. */
+  /** Returns the inner product of the quantized parts (r) of two rows, without the centre. */
   private ownProduct(a: number, b: number): number {
     const { f32 } = this.kernel;
     const codes = this.rowBytes - ROW.codes - FINGERPRINT_BYTES;

@@ -2,19 +2,19 @@
  * The memory layout of a table of scalar-quantized vectors (rows) in an arena.
  *
  *   root        | dimensions | metric | directory | blocks | samples | count | bytes of the blocks f64 |
- *               | graph | M | efConstruction | unused | center: a float32 per dimension |
+ *               | graph | M | efConstruction | unused | centre: a float32 per dimension |
  *   directory   a handle per block, or 0 if the block contains no vector
  *   block       | vectors | capacity | rows … |             up to 16 KiB, or one row; only block 0 starts smaller
  *   row         | kind, squares | scale f32 | error f32 | length f32 | term f64 | an int8 per dimension | fingerprint |
  *
- * A row stores its vector minus an origin, which its kind selects: zero (plain) or the table's center (centered).
+ * A row stores its vector minus an origin, which its kind selects: zero (plain) or the table's centre (centred).
  * `length` is the norm of this difference, and `error` is the norm of its quantization error. `term` is the part of a
  * distance that does not depend on the query (vector-scan.ts). The bits above the two kind bits store the sum of the
  * squared codes.
  * The fingerprint is a 64-bit hash of the unquantized vector. Saved graphs identify their nodes by it (cache/).
  * M is 0 in a table that never gets a graph (graph-layout.ts).
  *
- * Invariant 1: the center is the mean of the first CENTRE_SAMPLES vectors. No row uses the center before it is
+ * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses the centre before it is
  * complete, and it never changes afterwards.
  * Invariant 2: `error` and `length` are upper bounds. A vector whose norm is too large for quantization has an infinite
  * error.
@@ -49,7 +49,7 @@ export const MAX_ROW_SQUARES = 2 ** (32 - KIND_BITS) - 1;
  */
 export const MAX_ROW_CODE = 127;
 /**
- * The number of vectors whose mean becomes the center. With this many, the centered vectors are only 3 % longer than
+ * The number of vectors whose mean becomes the centre. With this many, the centred vectors are only 3 % longer than
  * with the true mean.
  */
 export const CENTRE_SAMPLES = 16;

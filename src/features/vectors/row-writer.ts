@@ -78,7 +78,7 @@ export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Ar
   const point = stretch === null ? normalize(vector, scratch.unit) : vector;
   const factor = stretch ?? 1;
   const sums = subtract(point, factor, centre ?? scratch.zeros, centred);
-  // The smaller norm gives the smaller quantization error. So a center that outliers have distorted does no harm.
+  // The smaller norm gives the smaller quantization error. So a centre that outliers have distorted does no harm.
   const isCentred = samples === undefined && sums.centredSquares < sums.plainSquares;
   const kind = isCentred ? KIND.centred : KIND.plain;
   const squares = isCentred ? sums.centredSquares : sums.plainSquares;

@@ -1,7 +1,7 @@
 /**
  * The exact (flat) search: uses the quantized rows to find all rows that may be within a distance of a query.
  *
- * With an origin c (zero or the center), q' = query - c and r = vector - c, each distance is `base + term - factor ×
+ * With an origin c (zero or the centre), q' = query - c and r = vector - c, each distance is `base + term - factor ×
  * q'·r`:
  *
  *   L2           base = |q'|²         term = |r|²    factor = 2
@@ -68,9 +68,9 @@ export class VectorScan {
   private readonly kernel: Kernel;
   private readonly codes: Int16Array;
   private readonly rowBytes: number;
-  /** The weights for plain rows, followed by the weights for centered rows. */
+  /** The weights for plain rows, followed by the weights for centred rows. */
   private readonly weights = new Float64Array(2 * WEIGHTS);
-  /** The center for which the second half of `codes` and of `weights` was computed. */
+  /** The centre for which the second half of `codes` and of `weights` was computed. */
   private readonly centre: Float32Array;
   private rows!: VectorRows;
   private root = 0;
@@ -95,7 +95,7 @@ export class VectorScan {
   /** Begins a step. The latch must be held or shared during a step, and the table may change between steps. */
   open(rows: VectorRows, root: number): void {
     if (rows.dimensions(root) !== this.query.length || rows.metric(root) !== this.metric)
-      throw new RangeError('vectors: the query does not fit the table');
+      throw new RangeError('vectors: the query and the table differ in dimensions or metric');
     this.rows = rows;
     this.root = root;
     this.useCentre(rows.centre(root));

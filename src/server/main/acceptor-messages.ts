@@ -88,7 +88,7 @@ async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
   if (acceptor.dataKeeper !== undefined) return `-${acceptor.dataKeeper.reloadError}\r\n`;
-  if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
+  if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is already being loaded\r\n';
   // Reject a reload during shutdown: the final snapshot would contain only the keys loaded so far.
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({

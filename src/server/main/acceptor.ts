@@ -338,7 +338,7 @@ export class Acceptor {
     // mock, which must do neither.
     const listens = listenersOf(settings).length > 0;
     const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks()) : null;
-    if (staticReader === false) log.line('notice', 'Connections are read through plain data events');
+    if (staticReader === false) log.line('notice', 'This runtime does not support a shared read buffer, so connections are read through slower data events');
     // Moving connections requires the static read buffer: a socket that uses `data` events may have buffered input
     // internally.
     this.router.canMove =
@@ -375,7 +375,7 @@ export class Acceptor {
     const timeout = host.after(TIMEOUT_MS, () => this.acceptClients());
     await this.load();
     const errorText = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
-    if (errorText !== null) startup.fatal(`The durability rules cannot be put in force: ${errorText}`);
+    if (errorText !== null) startup.fatal(`The durability rules cannot be applied: ${errorText}`);
     switchMemoryRules(access, settings.text('memory-rule'));
     startup.hasWriters = true;
     for (const part of featureParts) await part.afterLoad?.();
@@ -469,7 +469,7 @@ export class Acceptor {
     const max = maxClients(this.newConnections.waiting, this.memory.shared.shards.length, laterWorkers);
     if (settings.number('maxclients') <= max) return;
     const allowed = `the system allows ${openFileLimit()} open files (ulimit -n)`;
-    if (max < 1) startup.fatal(`There is no room for clients: ${allowed}`);
+    if (max < 1) startup.fatal(`No file descriptors are left for clients: ${allowed}. Raise that limit.`);
     settings.change(() => new Map([['maxclients', max]]));
     log.line('warning', `maxclients has been reduced to ${max}: ${allowed}`);
   }

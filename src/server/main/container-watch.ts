@@ -178,7 +178,7 @@ export class ContainerWatch {
     this.deps.log.line(
       'warning',
       `Memory is near the container's limit of ${humanBytes(this.limitBytes)}: the process needs ${humanBytes(neededBytes)}, ` +
-        `${humanBytes(dataBytes)} of it for data. Writes of clients evict keys by maxmemory-policy, or get OOM.`,
+        `${humanBytes(dataBytes)} of it for data. Writes now evict keys according to maxmemory-policy, or fail with OOM.`,
     );
   }
 }

@@ -38,7 +38,7 @@ export async function startDaemon(input: Uint8Array): Promise<number> {
     });
   });
   const ended = once(server, 'close').then(([code, signal]) => {
-    if (signal !== null) process.stderr.write(`The server was ended by ${signal} while it started\n`);
+    if (signal !== null) process.stderr.write(`The server was terminated by ${signal} during startup\n`);
     return (code as number | null) ?? 1;
   });
   return Promise.race([started, ended]);

@@ -19,8 +19,8 @@ export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick
     if (omissions === reported || nowMs < quietUntilMs) return;
     log.line(
       'warning',
-      `A peer did not get expiry times of hash fields, ids of producers or nacked entries in ${omissions - reported} values or changes, ` +
-        'because its dialect lacks them. See repl-dialect and dump-dialect',
+      `Hash field expiry times, stream producer ids or nacked entries were omitted from ${omissions - reported} values or changes sent to a peer, ` +
+        'because its dialect does not support them. See the settings repl-dialect and dump-dialect',
     );
     reported = omissions;
     quietUntilMs = nowMs + QUIET_MS;

@@ -87,7 +87,7 @@ export class JournalThreads {
       // The memory that CONFIG SET checked for is no longer available. Nothing is synced until a later attempt
       // succeeds.
       if (!isSystemError(error)) throw error;
-      if (!this.hasWarned) this.deps.log.line('warning', `The journal thread cannot start yet: ${error.message}`);
+      if (!this.hasWarned) this.deps.log.line('warning', `The AOF writer thread cannot start yet, so the AOF is not synced: ${error.message}`);
       this.hasWarned = true;
       return;
     }
@@ -118,8 +118,8 @@ export class JournalThreads {
 
   private onReport({ state, shard, errno }: JournalReport): void {
     const { settings, log, renewal } = this.deps;
-    const works = settings.flag('appendonly') ? 'The journal files take writes again' : 'There is no journal any more';
-    const fails = `The journal of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
+    const works = settings.flag('appendonly') ? 'The AOF is writable again' : 'The AOF has been turned off';
+    const fails = `The AOF of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
     log.line('warning', state === 0 ? works : fails);
     if ((state & JOURNAL_STATE.syncFailed) !== 0) renewal.begin();
   }

@@ -46,7 +46,7 @@ export class ClientPause {
   }
 
   /**
-   * True while a MIGRATE is in progress. MIGRATE deletes its keys even while writes are paused
+   * True while a MIGRATE is in progress. It deletes its keys even while writes are paused
    * (rule "a move ends before its master").
    */
   get isMovingKeys(): boolean {

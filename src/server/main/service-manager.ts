@@ -60,7 +60,7 @@ export class ServiceManager {
     this.send('STATUS=Ready to accept connections\n');
     this.send('READY=1\n');
     if (this.kind !== 'upstart') return;
-    this.log.line('notice', 'Supervised by upstart, stops now to signal readiness.');
+    this.log.line('notice', 'Supervised by upstart: stopping with SIGSTOP to signal readiness.');
     process.kill(process.pid, 'SIGSTOP');
   }
 
@@ -72,7 +72,7 @@ export class ServiceManager {
     this.hasFailed = true;
     this.log.line(
       'warning',
-      `systemd cannot be notified: ${errorText}. It ends services of Type=notify that stay silent.`,
+      `systemd cannot be notified: ${errorText}. systemd terminates a Type=notify service that does not report readiness.`,
     );
   }
 }

@@ -178,7 +178,7 @@ export class Shutdown {
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
       // only with SHUTDOWN NOSAVE.
-      log.line('warning', 'A script is busy: exiting now, without waiting for its end');
+      log.line('warning', 'A script is busy: exiting now, without waiting for it to finish');
       this.leave(0);
     }
     this.forced = this.forced || request.force;
@@ -192,7 +192,7 @@ export class Shutdown {
     if (this.control.state !== 0 && !request.force) {
       log.line(
         'warning',
-        'The journal cannot be written; shutdown is refused. Use SHUTDOWN FORCE, or repeat the signal, to lose what is not on disk.',
+        'The AOF cannot be written, so the shutdown is refused. To exit anyway and lose the writes that are not on disk, use SHUTDOWN FORCE or repeat the signal.',
       );
       refuse(REFUSED);
       return;
@@ -278,14 +278,14 @@ export class Shutdown {
     if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
     this.deps.log.line(
       'warning',
-      clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',
+      clean ? 'Skein is now ready to exit, bye bye...' : 'The AOF could not be written completely before exiting',
     );
     this.removeFiles();
     // Release the directory locks only after a clean stop. Otherwise threads may still write, so the locks must last
     // until the process exits.
     if (clean) claimsOf(this.deps.host).releaseAll();
     if (clean || this.forced) this.deps.host.exit(0, '');
-    this.deps.host.exit(1, 'The journal could not be written to its end');
+    this.deps.host.exit(1, 'The AOF could not be written completely before exiting');
   }
 
   /**
@@ -336,7 +336,7 @@ export class Shutdown {
     this.deps.stopListening();
     writeOutJournals(this.deps.journal);
     this.removeFiles();
-    this.deps.host.exit(code, code === 0 ? '' : 'The server was ended by a second signal');
+    this.deps.host.exit(code, code === 0 ? '' : 'The server was terminated by a second signal');
   }
 
   private removeFiles(): void {
@@ -356,7 +356,7 @@ export class Shutdown {
    */
   checkShards(): void {
     const shard = this.poisoned();
-    if (shard >= 0) this.die(`shard ${shard} was left half changed`);
+    if (shard >= 0) this.die(`shard ${shard} was left partially modified`);
   }
 
   private poisoned(): number {
@@ -369,7 +369,7 @@ export class Shutdown {
    */
   die(text: string): never {
     const shard = this.poisoned();
-    const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left half changed) `}${this.deps.log.shown(text)}`;
+    const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left partially modified) `}${this.deps.log.shown(text)}`;
     this.report(shown);
     this.deps.host.complain(`=== ${shown}`);
     writeOutJournals(this.deps.journal);

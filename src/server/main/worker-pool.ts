@@ -59,7 +59,7 @@ export class WorkerPool {
     this.common = common;
     this.growRings(links.length);
     const prepare = () => links.map((_, worker) => this.sockets.prepare(worker));
-    const sources = this.acceptor.startup.step('Workers cannot get connections', prepare);
+    const sources = this.acceptor.startup.step('Cannot set up the passing of connections to worker threads', prepare);
     await Promise.all(links.map((link, worker) => this.start(worker, sources[worker], link)));
   }
 
@@ -176,7 +176,7 @@ export class WorkerPool {
     } else {
       this.retryMs = host.clock.uptimeMs() + RETRY_AFTER_MS;
       settings.change(() => (this.range.min === workers ? new Map([[this.range.minSetting, before]]) : null));
-      log.line('warning', `The number of workers stays ${before}: ${errorText}`);
+      log.line('warning', `Cannot change the number of workers, keeping ${before}: ${errorText}`);
     }
     return errorText;
   }

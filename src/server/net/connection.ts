@@ -198,7 +198,7 @@ export class Connection implements Peer, OutputOwner {
     if (!isAllocationFailure(error)) throw error;
     this.input.drop();
     if (answers && !this.isPaused) this.endWithError(ERR.NO_BUFFER);
-    else this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client whose input gets no memory: ', '');
+    else this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client, out of memory for its query buffer: ', '');
   }
 
   /** The known length of the partial frame, capped at client-query-buffer-limit. */

@@ -129,6 +129,6 @@ function groupNumber(group: string): number {
   if (/^\d+$/.test(group)) return Number(group);
   const lines = readFileSync('/etc/group', 'utf8').split('\n');
   const fields = lines.map((line) => line.split(':')).find(([name]) => name === group);
-  if (fields === undefined) throw new Error(`the group ${group} is not in /etc/group: name it by its number`);
+  if (fields === undefined) throw new Error(`the group ${group} is not in /etc/group: specify its numeric gid instead`);
   return Number(fields[2]);
 }

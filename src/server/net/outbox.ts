@@ -14,7 +14,7 @@
  * journal records that the batch created or observed are written to their files (rule "written before the reply").
  * Sending all ranges together wakes a client process with many connections once, not once per write.
  *
- * Replies do not wait for a failed disk: see `maySend` and `answerUnsaved`.
+ * Replies do not wait for a failed disk: see `mayLeave` and `answerUnsaved`.
  *
  * Invariant 1: the outputs of one connection are sent in the order in which they were produced.
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor handed over to a socket.
@@ -393,7 +393,7 @@ export class Outbox {
 
   /**
    * Drains the journals that the staged outputs depend on. Returns the number of a shard whose journal is still being
-   * written by another thread. Returns -1 if all journals are written, or if the disk has failed, which `maySend`
+   * written by another thread. Returns -1 if all journals are written, or if the disk has failed, which `mayLeave`
    * handles.
    */
   private drain(): number {

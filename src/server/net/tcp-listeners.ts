@@ -177,7 +177,7 @@ export class TcpListeners {
     } catch (error) {
       for (const [i, { servers }] of this.open.entries())
         for (const server of servers.splice(lengths[i])) server.close();
-      this.deps.warn(`Worker ${node} gets no port of its own, other nodes keep its slots: ${(error as Error).message}`);
+      this.deps.warn(`Cannot open the port of worker ${node}, so other nodes keep its slots: ${(error as Error).message}`);
       return false;
     }
   }

@@ -104,7 +104,7 @@ export class BackgroundThread {
    */
   private async withHelpers<T>(threads: number, work: (pool: Pool) => Promise<T>): Promise<T | null> {
     const pool = await this.open(threads).catch((error: Error) => {
-      this.log.line('warning', `The background thread works alone, because its helpers cannot start: ${error.message}`);
+      this.log.line('warning', `The background thread continues without helper threads, because its helpers cannot start: ${error.message}`);
       return null;
     });
     return pool && work(pool).finally(() => this.close(pool));

@@ -96,7 +96,7 @@ export class CommitLogKeeper {
     if (journalFd < 0) return;
     // The `dir` setting can change while the journal files stay where they are. Recovery would not find a log in
     // another directory.
-    if (!this.hasJournals(location)) return this.warn('the journal is in another directory');
+    if (!this.hasJournals(location)) return this.warn('the AOF is not in the current dir');
     const { bavail, bsize } = statfsSync(location.directory);
     if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
     this.close();
@@ -147,7 +147,7 @@ export class CommitLogKeeper {
   private warn(reason: string): void {
     const { host, log } = this.deps;
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
-    log.line('warning', `Without a working commit log, each commit syncs the files of its shards: ${reason}`);
+    log.line('warning', `The commit log (skein.commits) cannot be used, so each shard's AOF is synced separately, which is slower: ${reason}`);
   }
 }
 

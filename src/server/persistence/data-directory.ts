@@ -156,7 +156,7 @@ export class DataDirectory {
     if (insists && this.dataSet.shards !== requested) {
       throw new DataSetError(
         `The data set in ${this.location.directory} has ${this.dataSet.shards} shards, the setting shards says ${requested}. ` +
-          'Their number is fixed when the data set is created.',
+          'The number of shards is fixed when the data set is created. Remove the setting, or set it to match the data set.',
       );
     }
     return this.dataSet.shards;
@@ -178,8 +178,8 @@ export class DataDirectory {
     const { location, snapshotPath } = this;
     if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
     throw new DataSetError(
-      `There are append-only files and ${snapshotPath}. To take over the append-only files, set appendonly yes. ` +
-        'To take over the snapshot, move them away.',
+      `Both an AOF and the RDB file ${snapshotPath} exist, and only one can be imported. To import the AOF, set appendonly yes. ` +
+        'To import the RDB file, move the AOF out of the directory.',
     );
   }
 
@@ -195,9 +195,9 @@ export class DataDirectory {
     if (enumWord('changed-redis-files', settings.number('changed-redis-files')) === 'load')
       return findRedisJournal(location);
     throw new DataSetError(
-      `The Redis files in ${location.directory} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
-        'since, or they were put there. To keep the data of Skein, move them away. To load them and put the data of Skein ' +
-        'aside, set `changed-redis-files load`.',
+      `The Redis files in ${location.directory} have changed since Skein imported them: a Redis server has run in this directory ` +
+        "since then, or the files were copied there. To keep Skein's data, move the Redis files elsewhere. To load the " +
+        "Redis files and move Skein's data to a backup directory, set `changed-redis-files load`.",
     );
   }
 
@@ -280,14 +280,14 @@ export class DataDirectory {
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.location, memory, snapshots, () => {});
-    if (typeof written === 'string') throw new DataSetError(`The data taken over cannot be written: ${written}`);
+    if (typeof written === 'string') throw new DataSetError(`The data imported from Redis cannot be written to disk: ${written}`);
     const { keys, fileBytes, aside } = written;
     this.dataSet = written.dataSet;
     this.log.line(
       'notice',
-      `Data taken over: ${keys} keys in ${shards} shards, ${fileBytes} bytes. Redis no longer starts in this directory: skein export is the way back.`,
+      `Redis data imported: ${keys} keys in ${shards} shards, ${fileBytes} bytes. Redis will no longer start in this directory. To return to Redis, use skein export.`,
     );
-    if (aside !== null) this.log.line('warning', `The previous data of Skein is now in ${aside}`);
+    if (aside !== null) this.log.line('warning', `Skein's previous data set was moved to ${aside}`);
     await this.recover(supervisor, access, memory);
   }
 
@@ -302,7 +302,7 @@ export class DataDirectory {
       fenceOffRedis(this.location);
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      this.log.line('warning', `Redis could start in this directory without the data of Skein: ${error.message}`);
+      this.log.line('warning', `Failed to write the guard line that prevents Redis from starting in this directory with outdated or no data: ${error.message}`);
     }
   }
 }

@@ -49,7 +49,7 @@ export async function writeBases(
   const directories = beginMaking(location, shards);
   const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   const cut = await snapshots.cut(() => true, hidden);
-  if (cut === null) throw new Error('data set: there was no cut');
+  if (cut === null) throw new Error('data set: Snapshots.cut returned null although its precondition cannot fail');
   started();
   const files = directories.map((directory, shard) => ({
     shards: [shard],

@@ -18,7 +18,7 @@ import type { ClaimRequest } from '../threads/thread-messages.ts';
 
 /** The error message for an operation on the journal files when `isClaimed` is false. */
 export const ELSEWHERE =
-  'the journal is in another directory, because the setting dir has changed since, or the directory was removed';
+  'the AOF is in another directory: either the dir setting was changed after the AOF was opened, or the directory was removed';
 
 const ANSWER_BYTES = 4096;
 const ANSWER_TIMEOUT_MS = 60_000;
@@ -127,7 +127,7 @@ export function askForClaim(
   const answer = new SharedArrayBuffer(ANSWER_BYTES);
   const word = new Int32Array(answer, 0, 1);
   send({ kind: 'claim', purpose, parent, name, answer });
-  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out') return `${parent} could not be locked in time`;
+  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out') return `timed out while locking the data files in ${parent}`;
   return word[0] === 1 ? null : Buffer.from(answer, 4, word[0] - 1).toString();
 }
 

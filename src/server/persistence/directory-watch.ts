@@ -28,9 +28,9 @@ export const WATCH_EVERY_MS = 500;
  */
 export function lossOf(path: string, isGone: () => boolean): string | null {
   try {
-    return isGone() ? `${path} or its lock was removed or replaced while the server ran` : null;
+    return isGone() ? `${path} or its lock was removed or replaced while the server was running` : null;
   } catch (error) {
-    if (isSystemError(error)) return `${path} cannot be reached: ${error.message}`;
+    if (isSystemError(error)) return `${path} cannot be accessed: ${error.message}`;
     throw error;
   }
 }
@@ -102,7 +102,7 @@ export class DirectoryWatch {
     access.process[PROCESS.claimedDirectory] = 0;
     control.reportSyncFailure(0, ERRNO.ENOENT);
     control.wakeJournalThread();
-    log.line('warning', `The disk has failed: ${loss}. The data is only in memory: save it before a restart.`);
+    log.line('warning', `The disk has failed: ${loss}. The data now exists only in memory. Back it up before you restart the server.`);
   }
 
   private checkSnapshot(): void {

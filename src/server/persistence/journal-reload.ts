@@ -70,9 +70,9 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
-  if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;
+  if (written !== null && written.shards !== memory.shards) return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
-    return 'the data set has another map of slots';
+    return 'the data set on disk assigns slots to shards differently from this server';
   const location = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };
   const isTemporary = location !== home;
   let errorText: string | null = null;
@@ -102,7 +102,7 @@ export async function replayOpenJournals(
   loaders: Loaders,
 ): Promise<void> {
   if (!writeOutJournals(memory))
-    loaders.log.line('warning', 'The journal cannot be written, so the reloaded data lacks the latest changes');
+    loaders.log.line('warning', 'The AOF cannot be written, so the latest changes are missing from the reloaded data');
   const files = currentFiles(dataSetLocation(settings), memory, true);
   await empty(loaders.access);
   await replayShards(files, loaders);

@@ -80,7 +80,7 @@ export class JournalRenewal {
     const errorText = await this.attempt();
     if (errorText !== null && errorText !== this.lastProblem) {
       this.lastProblem = errorText;
-      this.deps.log.line('warning', `The journal cannot be written to new files: ${errorText}`);
+      this.deps.log.line('warning', `The AOF cannot be written to new files after the fsync error (retrying every second): ${errorText}`);
     }
     // Check again even after success, because another sync may have failed meanwhile.
     this.deps.host.after(RETRY_MS, () => this.deps.host.watch(this.retry())).unref();

@@ -363,7 +363,7 @@ class Rewrite {
         await this.blocking(() => removeInBackground(path));
       } catch (error) {
         if (!isSystemError(error)) throw error;
-        this.deps.log.line('warning', `An old AOF file stays until the next rewrite or start: ${error.message}`);
+        this.deps.log.line('warning', `Failed to remove an obsolete AOF file, the next rewrite or restart will try again: ${error.message}`);
       }
     }
   }

@@ -26,7 +26,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { underAllLatches, underAllLatchesSoon } from '../threads/all-latches.ts';
 import { dumpKeyspace, dumpLibraries } from './keyspace-dump.ts';
 
-export const CANNOT_WRITE = 'the journal cannot be written';
+export const CANNOT_WRITE = 'the AOF cannot be written';
 
 /** Returns the policy of each shard according to the settings, as if `appendonly` were yes. */
 export function wantedPolicies(settings: SettingsStore, shards: number): Policy[] {

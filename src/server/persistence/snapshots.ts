@@ -190,7 +190,7 @@ export class Snapshots {
     }
     if (cut === null) {
       saves[SAVE.begunMs] = 0;
-      return this.recordFailure('this member has not caught up with its group', false);
+      return this.recordFailure('this member has not caught up with the committed writes of its group', false);
     }
     this.savesInBackground = inBackground;
     started();
@@ -200,7 +200,7 @@ export class Snapshots {
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
     if (result.errorText === STOPPED) {
-      log.line('notice', 'The snapshot was stopped');
+      log.line('notice', 'The snapshot was stopped before it was complete');
       return STOPPED;
     }
     if (result.errorText !== '') return this.recordFailure(result.errorText, inBackground);
@@ -212,7 +212,7 @@ export class Snapshots {
     saves[SAVE.lastKeptBytes] = result.keptBytes;
     log.line(
       'notice',
-      `DB saved on disk: ${result.keys} keys, ${result.fileBytes} bytes, longest time under a latch ${result.longestSliceMs.toFixed(3)} ms`,
+      `DB saved on disk: ${result.keys} keys, ${result.fileBytes} bytes, longest shard lock time ${result.longestSliceMs.toFixed(3)} ms`,
     );
     return null;
   }
@@ -244,7 +244,7 @@ export class Snapshots {
    * `write`. Throws an error with a `syscall` property if the background thread cannot start.
    */
   async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
-    if (this.busy) throw new Error('snapshot: another one is under way');
+    if (this.busy) throw new Error('snapshot: another snapshot is already in progress');
     this.busy = true;
     this.deps.saves[SAVE.stop] = 0;
     const { access, shared, changes, libraries } = this.deps;
@@ -369,7 +369,7 @@ export class Snapshots {
    * after a `write`.
    */
   async whileRunning(work: () => Promise<void>): Promise<void> {
-    if (this.busy) throw new Error('snapshot: another one is under way');
+    if (this.busy) throw new Error('snapshot: another snapshot is already in progress');
     this.busy = true;
     try {
       await work();

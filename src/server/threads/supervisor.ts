@@ -158,7 +158,7 @@ export class Supervisor {
   /** Waits for the next message of a kind from one worker, which must not retire meanwhile. */
   async next<K extends Kind>(worker: number, kind: K, condition?: (message: Of<K>) => boolean): Promise<Of<K>> {
     const message = await this.nextOrNull(worker, kind, condition);
-    if (message === null) throw new Error(`worker ${worker} has retired without the answer ${kind}`);
+    if (message === null) throw new Error(`worker ${worker} retired without sending the expected message ${kind}`);
     return message;
   }
 

@@ -163,7 +163,7 @@ function switchJournal(targets: SettingsTargets): string | null {
   try {
     if (isDone()) return null;
     if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
-    if (!hasMemoryForThreads(1, JOURNAL_THREAD_LIMITS)) return "the system has no memory for the journal's thread";
+    if (!hasMemoryForThreads(1, JOURNAL_THREAD_LIMITS)) return 'the system has no memory for the AOF writer thread';
     const location = dataSetLocation(settings);
     const policies = wantedPolicies(settings, journal.shards);
     const errorText =
@@ -192,5 +192,5 @@ function waitForDataSet(process: Int32Array, saves: Float64Array): string | null
     if (work === WORK.rewrite) saves[SAVE.stop] = 1;
     sleep(RETRY_MS);
   }
-  return 'a rewrite of the journal is under way and does not end';
+  return 'an AOF rewrite is in progress and did not stop in time';
 }

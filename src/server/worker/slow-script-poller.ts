@@ -119,7 +119,7 @@ export class SlowScriptPoller {
     const verb = store.runs(thread) === RUNS.function ? 'FUNCTION KILL' : 'SCRIPT KILL';
     const ms = Math.round(store.runsForMs(thread, now));
     const name = scripts.runningName;
-    log(`A slow script is still running after ${ms} milliseconds; ${verb} ends it. Script name is: ${name}.`);
+    log(`A slow script is still running after ${ms} milliseconds; use ${verb} to stop it. Script name is: ${name}.`);
   }
 
   /** Handles the URGENT messages from the acceptor, and defers all other messages to the event loop. */

@@ -35,7 +35,7 @@ export type FileLineOutcome = { line: FileLine; bytes: number } | { errorText: s
 export function parseFileLine(bytes: Buffer): FileLineOutcome {
   const text = bytes.toString('latin1', 0, MAX_FILE_LINE_BYTES);
   const match = /^(#SKEIN-AOF (\d{1,9}) (\d{1,4}) (\d{1,4}) (\d{1,16}) ([0-9a-f]{8}) )([0-9a-f]{8})\r\n/.exec(text);
-  if (match === null) return { errorText: 'it does not begin with the line of a journal file' };
+  if (match === null) return { errorText: 'it does not begin with a #SKEIN-AOF header line' };
   if (hex32(crc32(match[1])) !== match[7]) return { errorText: 'the checksum of its first line is wrong' };
   if (Number(match[2]) < 1 || Number(match[2]) > FORMAT_VERSION)
     return { errorText: `its format ${match[2]} is not known to this version` };

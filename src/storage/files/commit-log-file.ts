@@ -16,8 +16,8 @@ import { readFileLine } from './journal-file.ts';
  */
 const FILL_BYTES = 4096;
 const ADVICE =
-  `If an older version of Skein has run here since the crash, or the file was changed on purpose, move ${COMMIT_LOG} away. ` +
-  'The writes that only it has are then lost.';
+  `If an older version of Skein has run here since the crash, or the file was changed on purpose, move ${COMMIT_LOG} out of the directory. ` +
+  'Writes that are stored only in that file will be lost.';
 
 /** Bytes from the commit log that belong at `offset` in a journal file. */
 interface Copy {
@@ -126,7 +126,7 @@ function countMissing(files: Files, { path, copies }: Increment): number {
     let missingBytes = 0;
     for (const { offset, bytes } of copies) {
       if (offset > size)
-        throw new DamageError(path, size, `it ends here, but ${COMMIT_LOG} goes on at ${offset}`, ADVICE);
+        throw new DamageError(path, size, `it ends here, but the data for it in ${COMMIT_LOG} starts at byte ${offset}`, ADVICE);
       const present = Buffer.alloc(bytes.length);
       readFully(files, fd, present, present.length, offset);
       for (let i = 0; i < bytes.length; i++) {

@@ -96,7 +96,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
   const match = /^(skein-data (\d{1,9})\nshards (\d{1,4})\nid ([0-9a-f]{32})\n)crc32 ([0-9a-f]{8})\n$/.exec(
     content.toString('latin1'),
   );
-  if (match === null) throw new DamageError(path, 0, 'it is not a manifest of a data set');
+  if (match === null) throw new DamageError(path, 0, 'it is not a manifest of a Skein data set');
   if (crc32(match[1]).toString(16).padStart(8, '0') !== match[5])
     throw new DamageError(path, 0, 'its checksum is wrong');
   if (Number(match[2]) === STRIPED_FORMAT) return { shards: Number(match[3]), isStriped: true, id: match[4] };

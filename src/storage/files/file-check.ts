@@ -74,7 +74,7 @@ function torn(path: string, lines: string[], offset: number, bytes: number, mayB
   const errorText = `byte ${offset}: ${bytes} bytes are a torn write`;
   const advice = mayBeCut
     ? ''
-    : `Only the last file may be torn. To go on without these bytes: skein check --fix ${path}`;
+    : `Only the last file of an AOF may end in a torn write. To discard these bytes, run: skein check --fix ${path}`;
   return { path, lines, errorText, advice, cutTo: mayBeCut ? offset : -1 };
 }
 

@@ -71,7 +71,7 @@ export function beginIncrement(
 export function upgradeFileLine(files: Files, fd: number): void {
   const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
   const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
-  if ('errorText' in parsed) throw new Error(`a journal file has changed since its scan: ${parsed.errorText}`);
+  if ('errorText' in parsed) throw new Error(`an AOF file was modified after it was verified: ${parsed.errorText}`);
   const line = formatFileLine(parsed.line);
   if (!line.equals(head.subarray(0, parsed.bytes))) writeAllParts(files, fd, [line], 0);
 }

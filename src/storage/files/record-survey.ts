@@ -24,7 +24,7 @@ export type RecordValidator = (path: string, offset: number, args: Args) => void
 
 /** Creates the error for corruption in an AOF file written by Redis. */
 export function damagedRecords(path: string, offset: number, errorText: string): DamageError {
-  const advice = `Use a backup, or cut off everything from this byte on: truncate -s ${offset} ${path}`;
+  const advice = `Restore a backup, or discard everything from this byte on with: truncate -s ${offset} ${path}`;
   return new DamageError(path, offset, `Bad file format reading the append only file: ${errorText}`, advice);
 }
 

@@ -49,7 +49,7 @@ export class TruncatedError extends Error {}
  */
 export function completeShards(location: DataSetLocation, dataSet: DataSet, warn: (text: string) => void): void {
   const bytes = applyCommitLog(location, dataSet);
-  if (bytes > 0) warn(`The journal files lacked ${bytes} bytes, which were restored from ${commitLogPath(location)}`);
+  if (bytes > 0) warn(`The AOF was missing ${bytes} bytes, which were restored from ${commitLogPath(location)}`);
 }
 
 /**
@@ -114,7 +114,7 @@ export function cutShards(
     const bytes = bytesCut(scan, cutPositions[shard]);
     if (bytes === 0) return;
     const text = cutText(scan, cutPositions[shard], cut[shard]);
-    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was cut`);
+    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was truncated. Set it to yes to discard these bytes and start`);
     options.warn(text);
   });
   return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));
@@ -132,7 +132,7 @@ function cutPosition(scan: ScanResult, cut: number): CutPosition {
   if (cut === scan.end) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
   const part = scan.parts.find(({ start }) => start === cut);
   if (part === undefined || part.file < scan.files.length - 2)
-    throw new DamageError(lastFile(scan).path, 0, `the data would have to be cut at position ${cut}, before this file`);
+    throw new DamageError(lastFile(scan).path, 0, `recovery would have to truncate the shard at position ${cut}, which is in an earlier file`);
   return { file: part.file, end: part.offset, size: size(part.file) };
 }
 
@@ -145,11 +145,11 @@ function bytesCut(scan: ScanResult, { file, end, size }: CutPosition): number {
 function cutText(scan: ScanResult, { file, end, size }: CutPosition, position: number): string {
   const last = scan.files.length - 1;
   const why: string[] = [];
-  if (scan.tornBytes > 0) why.push(`${scan.tornBytes} bytes of it are a torn write`);
+  if (scan.tornBytes > 0) why.push(`${scan.tornBytes} bytes are a torn write`);
   if (file === scan.endFile && end < scan.endOffset)
-    why.push(`${scan.endOffset - end} bytes of it follow a transaction that is incomplete in another shard`);
+    why.push(`${scan.endOffset - end} bytes follow a transaction that is incomplete in another shard`);
   if (file < last) why.push(`all ${scan.fileBytes[last]} bytes of ${scan.files[last].path} are dropped too`);
-  return `${scan.files[file].path}: cut from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
+  return `${scan.files[file].path}: truncated from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
 }
 
 function applyCut(

@@ -116,7 +116,7 @@ class FileReplay {
     this.report(at);
     this.base += at;
     if (this.base === this.size) return false;
-    if (this.base + needed > this.size) throw new TornRecordError(this.path, this.base, 'the last record is cut short');
+    if (this.base + needed > this.size) throw new TornRecordError(this.path, this.base, 'the last record is incomplete');
     const capacity = needed + this.files.readAheadBytes();
     const target = needed > this.buf.length ? newBuffer(capacity) : this.buf;
     this.buf.copy(target, 0, at, this.filled);
@@ -141,11 +141,11 @@ class FileReplay {
 
   private record(at: number): number {
     const { args, reader } = this;
-    if (this.buf[at] !== STAR) throw new DamageError(this.path, this.base + at, 'not a record');
+    if (this.buf[at] !== STAR) throw new DamageError(this.path, this.base + at, 'expected a command as a RESP array');
     const next = reader.read(this.buf, at, this.filled, args);
     if (next === NEED_MORE) return next;
     if (next === PROTOCOL_ERROR) throw new DamageError(this.path, this.base + at, reader.error);
-    if (args.count === 0) throw new DamageError(this.path, this.base + at, 'not a record');
+    if (args.count === 0) throw new DamageError(this.path, this.base + at, 'expected a command as a RESP array');
     switch (args.length(0)) {
       case 4:
         if (!args.equalsIgnoreCase(0, 'exec')) break;

@@ -175,9 +175,9 @@ class FileScan {
     const { result } = this;
     const before = result.files[result.endFile];
     if (this.position === result.end)
-      throw new DamageError(before.path, result.endOffset, 'bytes that belong to no batch');
+      throw new DamageError(before.path, result.endOffset, 'the file ends with bytes that are not part of any batch');
     if (this.position < result.end || !this.isLast || before.isBase)
-      throw this.damage(`it begins at position ${this.position}, the file before it ends at ${result.end}`);
+      throw this.damage(`it begins at position ${this.position}, but the previous file ends at ${result.end}`);
     const { safe } = this.behind(this.offset);
     if (safe > result.end)
       throw new DamageError(
@@ -234,9 +234,9 @@ class FileScan {
 
   private errorOf(header: BatchHeader | null): string {
     if (header === null) return 'there is no batch header';
-    if (header.shard !== this.result.shard) return `a batch of shard ${header.shard}`;
+    if (header.shard !== this.result.shard) return `a batch belongs to another shard (${header.shard})`;
     if (header.end - header.bytes !== this.position)
-      return `a batch from position ${header.end - header.bytes}, expected ${this.position}`;
+      return `a batch starts at position ${header.end - header.bytes}, expected ${this.position}`;
     if (!this.checks(this.offset, header)) return 'the checksum of a batch is wrong';
     return '';
   }

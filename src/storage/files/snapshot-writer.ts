@@ -62,7 +62,7 @@ export class SnapshotStopped extends Error {}
 /** Thrown if a shard ran out of memory for copy-on-write data, so its state at the snapshot point is lost. */
 export class SnapshotOutOfMemory extends Error {
   constructor() {
-    super('Out of memory for the old bytes of keys that change during the snapshot');
+    super('Out of memory for copy-on-write data of keys that were modified during the snapshot');
   }
 }
 

@@ -232,11 +232,11 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
   const backlogBytes = options.backlogBytes ?? 64 * 1024 * 1024;
   if ((blockBytes & (blockBytes - 1)) !== 0 || blockBytes < 64 || blockBytes > SEGMENT_BYTES)
-    throw new RangeError(`a journal block of ${blockBytes} bytes`);
+    throw new RangeError(`the journal block size must be a power of two from 64 to 2^30, got ${blockBytes}`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
-    throw new RangeError(`a journal chain of ${chainBytes} bytes`);
+    throw new RangeError(`the journal chain size must be a multiple of the block size and below 2^32, got ${chainBytes}`);
   const { firstShard = 0, lanes = 0, feedsKeeper = false } = options;
-  if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
+  if (lanes > MAX_LANES) throw new RangeError(`at most ${MAX_LANES} sync lanes are supported, got ${lanes}`);
   const blocks = chainBytes / blockBytes;
   const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
   const control = new SharedArrayBuffer(GLOBAL_BYTES + shards * areaBytes(blocks));
@@ -310,7 +310,7 @@ export class JournalWords implements ChainWords {
   readonly synced: number;
 
   constructor(memory: JournalMemory, shard: number) {
-    if (!(shard >= 0 && shard < memory.shards)) throw new RangeError(`no journal of shard ${shard}`);
+    if (!(shard >= 0 && shard < memory.shards)) throw new RangeError(`there is no journal for shard ${shard}`);
     this.shard = shard;
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control);

@@ -26,9 +26,9 @@ export function addDataTypes(types: readonly DataType[]): void {
   for (const type of types) {
     const { id, name, rdbTypes } = type;
     if (!(id > TYPE_STRING && id <= TYPE_MASK) || byId[id] !== undefined)
-      throw new Error(`${name} cannot have the id ${id}`);
+      throw new Error(`${name} cannot have the id ${id}: it is out of range or already registered`);
     const taken = rdbTypes.find((one) => one === RDB_TYPE.string || byRdbType.has(one));
-    if (taken !== undefined) throw new Error(`${name} cannot have the RDB type ${taken}`);
+    if (taken !== undefined) throw new Error(`${name} cannot have the RDB type ${taken}: it is already registered`);
     for (const one of moduleIdsOf(type)) byModuleId.set(one, type);
     byId[id] = type;
     for (const one of rdbTypes) byRdbType.set(one, type);

@@ -381,7 +381,7 @@ export class Keyspace extends EntryBlocks {
       for (let size = 0; size < SIZE_CLASSES; size++) {
         const [counted, keys] = [this.sizes.count(db, type, size), found.count(0, type, size)];
         if (counted !== keys)
-          throw new Error(`key sizes: ${keys} keys of type ${type} in class ${size}, not ${counted}`);
+          throw new Error(`key sizes: found ${keys} keys of type ${type} in class ${size}, but counted ${counted}`);
       }
     }
   }

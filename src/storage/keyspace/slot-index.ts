@@ -190,7 +190,7 @@ export class SlotIndex {
       this.table.check(this.root(db, slot));
       if (this.count(db, slot) === 0) throw new Error(`slot ${slot} has an empty table`);
       for (const h of this.entries(db, slot, Number.POSITIVE_INFINITY, 0))
-        if (!entries.delete(h) || this.slotOfEntry(h) !== slot) throw new Error(`slot ${slot} has a wrong entry`);
+        if (!entries.delete(h) || this.slotOfEntry(h) !== slot) throw new Error(`slot ${slot} has an entry of another slot or database`);
     }
     if (entries.size > 0) throw new Error(`${entries.size} keys are missing in the index by slot`);
   }

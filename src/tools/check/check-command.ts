@@ -33,16 +33,17 @@ const JOURNAL_BYTE_COST = 1 / 32;
 
 const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
 
-Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a directory it
-verifies the manifests in it, or else its RDB files and its appendonlydir or raft. Exit status 0: all files are valid.
-  --replay      also run the records of a data set of Skein or of a Raft member, and list those that cannot be applied.
+Verifies append-only files (written by Skein or Redis), RDB files, and manifests together with the files that they list.
+Given a directory, it verifies the manifests in it or, if there are none, its RDB files and its appendonlydir or raft
+subdirectory. The exit status is 0 if all files are valid.
+  --replay      Also replay the records of a Skein data set or Raft member, and list those that cannot be applied.
                 This needs as much memory as the server
-  --fix         cut off the torn end of a last file, and skip the records that --replay finds, after asking.
-                The files with skipped records are kept. A Raft member that skips records becomes a new group.
-                First, and without asking, it completes the files from skein.commits, as a start does
-  --yes         do not ask
-  --databases   the setting of a single server, if it is not 16
-Stop the server first. Without --replay, two faults are found only when a server starts: a key that occurs twice in an RDB file,
+  --fix         After confirmation, truncate an incomplete write at the end of the last file, and skip the records that cannot be applied.
+                If records are skipped, the original files are kept, and a Raft member becomes a new single-member group.
+                Before that, without asking, it restores missing data from skein.commits, as the server does at startup
+  --yes         Do not ask for confirmation
+  --databases   The server's "databases" setting, if it is not 16. Not needed for a Raft member
+Stop the server first. Without --replay, two problems are detected only at server startup: a duplicate key in an RDB file,
 and a record that cannot be applied.
 `;
 
@@ -121,10 +122,10 @@ async function checkPath(
   }
   if (begun === undefined) await pool.endThreads();
   if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
-    return complain(`${path}: --replay needs the whole directory of a data set of Skein, or of a Raft member`);
+    return complain(`${path}: --replay needs the whole directory of a Skein data set or Raft member`);
   for (const directory of directories) {
     if (options.replay || options.fix) isValid = checkRecords(directory, options) && isValid;
-    else process.stdout.write(`${directory}\n  its records were not run: --replay does that\n`);
+    else process.stdout.write(`${directory}\n  its records were not replayed: use --replay to check them\n`);
   }
   return isValid;
 }
@@ -165,10 +166,10 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
   try {
     const bytes = checkCommitLog(directory, fix);
     if (bytes > 0 && !fix)
-      return complain(`${path}\n  it has ${bytes} bytes that the other files lack. A start or --fix puts them there`);
+      return complain(`${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`);
     const outcome = fix
       ? `${bytes} missing bytes were restored from it, and it was removed`
-      : 'the other files have all of it';
+      : 'all of its data is already in the other files';
     process.stdout.write(`${path}\n  ${outcome}\n`);
     return true;
   } catch (error) {
@@ -214,7 +215,7 @@ function checkRecords(directory: string, options: Options): boolean {
 
 function reportReplay({ data, skipped, plan, fix }: Replayed, options: Options): boolean {
   const held = OTHER_STATE.map((kind) => countedItems(kind, kind.stored(data).length));
-  process.stdout.write(`  beside the keys: ${held.join(', ')}\n`);
+  process.stdout.write(`  besides the keys: ${held.join(', ')}\n`);
   if (skipped.length === 0) {
     process.stdout.write('  all records can be applied\n');
     return true;
@@ -222,8 +223,8 @@ function reportReplay({ data, skipped, plan, fix }: Replayed, options: Options):
   process.stdout.write(`  NOT VALID: records that cannot be applied: ${skipped.length}\n`);
   for (const { path, offset, message } of skipped) process.stdout.write(`    ${path}, byte ${offset}: ${message}\n`);
   process.stdout.write(
-    '  --fix skips them. Their changes are lost, so their keys may differ from what clients have seen. All other records count, also\n' +
-      `  those of the same transactions. ${plan}\n`,
+    '  --fix skips them. Their changes are lost, so their keys may differ from what clients have seen. All other records are kept, including\n' +
+      `  those in the same transactions. ${plan}\n`,
   );
   if (!options.fix || (!options.yes && !isConfirmed('  Skip these records? [y/N]: '))) return false;
   process.stdout.write(`  Successfully skipped records: ${skipped.length}. ${fix()}\n`);
@@ -276,10 +277,10 @@ function report({ path, lines, errorText, advice, cutTo }: CheckedFile, { fix, y
   if (errorText === '') return true;
   if (advice !== '') process.stdout.write(`  ${advice}\n`);
   if (cutTo < 0 || !fix) {
-    if (cutTo >= 0) process.stdout.write(`  --fix cuts it to ${cutTo} bytes\n`);
+    if (cutTo >= 0) process.stdout.write(`  --fix truncates it to ${cutTo} bytes\n`);
     return false;
   }
-  if (!yes && !isConfirmed(`  Cut ${path} to ${cutTo} bytes? [y/N]: `)) return false;
+  if (!yes && !isConfirmed(`  Truncate ${path} to ${cutTo} bytes? [y/N]: `)) return false;
   cut(path, cutTo);
   process.stdout.write(`  Successfully truncated to ${cutTo} bytes\n`);
   return true;

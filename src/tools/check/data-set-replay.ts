@@ -39,7 +39,7 @@ export function replayDataSet(directory: string, databases: number | null): Repl
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
     for (const [shard, files] of shardFiles.entries()) for (const file of files) replayFile(data, shard, file, trial);
     const beyond = databases === null && trial.skipped.find(({ message }) => message.includes(NO_SUCH_DATABASE));
-    if (beyond) throw new ReplayRefusedError(`${beyond.message}. Give the setting of the server with --databases`);
+    if (beyond) throw new ReplayRefusedError(`${beyond.message}. Specify the server's setting with --databases`);
     return {
       data,
       skipped: trial.skipped,
@@ -64,7 +64,7 @@ export function checkCommitLog(directory: string, applies: boolean): number {
  */
 export function refuseForeignFiles(directory: string): void {
   if (!knowsRedisFiles(locationOfDirectory(directory)))
-    throw new ReplayRefusedError(`${directory} has files of Redis that were not taken over. Move them away first`);
+    throw new ReplayRefusedError(`${directory} contains Redis files that were not imported. Move them elsewhere first`);
 }
 
 function readTopManifest(directory: string): DataSet {

@@ -35,7 +35,7 @@ import { OfflineData } from './offline-data.ts';
 import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
 
 const PLAN =
-  'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
+  'It turns this member into a new single-member group without them, and keeps the old files. Writes that had not reached this member are lost too.';
 
 /**
  * Replays all log entries in the member's directory, including entries that may be uncommitted. Throws
@@ -85,7 +85,7 @@ class MemberFiles {
       location = { path, offset };
       const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
-        if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a latch is taken');
+        if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a shard latch is unexpectedly held during offline replay');
       } catch (error) {
         if (!(error instanceof HalfAppliedError)) throw error;
         trial.abandon(path, offset, `all records of log entry ${entry.index}, because of ${error.message}`);
@@ -109,7 +109,7 @@ class MemberFiles {
     );
     if (lacking !== undefined) {
       systemFiles.removeDirectory(copy);
-      throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Fix another one`);
+      throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Run --fix on another member`);
     }
     const group = { ...identity.group, ...newGroupKeys() };
     // Keep the origin of an earlier rescue, because the server may still be started with raft-rescue set to that

@@ -107,7 +107,7 @@ const FUNCTIONS: StateKind = {
     return [...store.libraries.keys()];
   },
   isExported: true,
-  advice: 'Allow FUNCTION at both servers.',
+  advice: 'Allow the FUNCTION command on both servers.',
 };
 
 const INDEXES: StateKind = {
@@ -140,7 +140,7 @@ const INDEXES: StateKind = {
   },
   isExported: false,
   advice:
-    'Indexes move only to a Skein that allows FT._LIST WITHCODE and has their options. Create the others, and their aliases, afterwards.',
+    'Indexes can be migrated only to a Skein server that allows FT._LIST WITHCODE and supports their options. Recreate other indexes and their aliases manually afterwards.',
 };
 
 /** Rules that only some servers include in ACL LIST. They are ignored in comparisons. */
@@ -188,7 +188,7 @@ const USERS: StateKind = {
   },
   stored: ({ users }) => users.flatMap(([name, text]) => (isOpenDefault(name, text.split(' ')) ? [] : [name])),
   isExported: false,
-  advice: 'Users are not moved. Give the new server the same passwords and rules yourself.',
+  advice: 'Users are not migrated. Create them on the new server with the same passwords and ACL rules.',
 };
 
 export const OTHER_STATE: readonly StateKind[] = [FUNCTIONS, INDEXES, USERS];

@@ -1,26 +1,26 @@
 /** The text of `skein cli --help`. */
 export const CLI_USAGE = `Usage: skein cli [options] [command [argument ...]]
-Without a command it reads commands from the terminal or standard input.
-Type "help" there.
+Without a command, it reads commands from the terminal or standard input.
+Type "help" at the prompt for help on commands.
 
--h <host> -p <port>   Server (127.0.0.1, 6379)
+-h <host> -p <port>   Server host and port (default: 127.0.0.1 and 6379)
 -s <path>             Unix socket of the server
 -u <uri>              redis://user:password@host:port/db, rediss:// for TLS
---user <name>         User. The password is in REDISCLI_AUTH, in the file that
-                      SKEIN_AUTH_FILE names, or:
+--user <name>         ACL user. The password is read from REDISCLI_AUTH, or
+                      from the file named by SKEIN_AUTH_FILE, unless you use:
 -a <password>         Password. --askpass reads it from the terminal
--n <db>               Database
--c                    Follow the redirects of a cluster (MOVED, ASK)
--3                    RESP3
--r <n> -i <seconds>   Repeat the command, with pauses
--x                    Standard input is the last argument
--X <tag>              Standard input is the argument that reads <tag>
--e                    Exit status 1 if the command fails
+-n <db>               Database number
+-c                    Follow cluster redirects (MOVED, ASK)
+-3                    Use the RESP3 protocol
+-r <n> -i <seconds>   Run the command <n> times, <seconds> apart
+-x                    Read the last argument from standard input
+-X <tag>              Replace the argument <tag> with standard input
+-e                    Exit with status 1 if the command fails
 --no-raw --raw --csv --json --quoted-json
-                      Output. --raw is the default unless it is a terminal
--d <text> -D <text>   What raw output has between items, and after replies
---quoted-input        Arguments in quotes have escapes: '"\\x00"'
---show-pushes <yes>   Show messages that the server pushes, or not (no)
+                      Output format (default: --raw, except on a terminal)
+-d <text> -D <text>   Raw output delimiters: between items, and after replies
+--quoted-input        Interpret escapes in quoted arguments: '"\\x00"'
+--show-pushes <yes>   Print RESP3 push messages (yes or no)
 
 --tls --cacert <file> --cacertdir <dir> --cert <file> --key <file>
 --insecure --sni <host> --tls-ciphers <list> --tls-ciphersuites <list>
@@ -28,10 +28,10 @@ Type "help" there.
 --eval <file> [key ...] , [argument ...]     Run a Lua script
 --scan --pattern <glob> --count <n>          List keys
 --bigkeys                                    Find the largest keys
---pipe --pipe-timeout <seconds>              Send protocol from standard input
---latency                                    Measure round trips
+--pipe --pipe-timeout <seconds>              Send raw RESP from standard input
+--latency                                    Measure round-trip latency
 
---cluster create <host:port> ...             Make a cluster of empty nodes
+--cluster create <host:port> ...             Create a cluster from empty nodes
   --cluster-replicas <n> --cluster-yes       Replicas per master; do not ask
 --cluster check <host:port>                  Check the slots of a cluster
 `;

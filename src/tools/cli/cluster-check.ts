@@ -24,7 +24,7 @@ export async function askAllNodes(first: NodeLink, options: CliOptions, console:
     if (line.flags.includes('handshake')) continue;
     // Do not connect to a failed node: it may accept the connection and never reply.
     if (line.flags.includes('fail') || line.flags.includes('noaddr')) {
-      console.warn(`Node ${addressText(line)} (${line.id}) has failed or has no address, and is not asked`);
+      console.warn(`Node ${addressText(line)} (${line.id}) has failed or has no address, and is skipped`);
       continue;
     }
     const link = await NodeLink.open(line, options, console);

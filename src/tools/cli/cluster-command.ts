@@ -23,7 +23,7 @@ export async function runClusterCommand(options: CliOptions, console: Console): 
 
 function addressesOf({ cluster: { command, replicas }, words }: CliOptions): NodeAddress[] {
   if (command !== 'create' && command !== 'check')
-    throw new UsageError(`skein cli has --cluster create and check. For '${command}', use redis-cli.`);
+    throw new UsageError(`skein cli supports only --cluster create and check. For '${command}', use redis-cli.`);
   if (replicas < 0) throw new UsageError('--cluster-replicas must not be negative.');
   // `check` also accepts the host and the port as two separate arguments.
   const texts = command === 'check' && words.length === 2 && /^\d+$/.test(words[1]) ? [words.join(':')] : words;

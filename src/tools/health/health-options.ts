@@ -10,10 +10,10 @@ export const HEALTH_USAGE = `Usage: skein health [options]
 Exits with 0 if the server is ready. Otherwise it prints the reasons, and exits with 1.
 
   -h <host>               Default: 127.0.0.1
-  -p <port>               The port for clients. Default: 6379
-  -s <path>               A Unix socket, in place of host and port
+  -p <port>               The client (RESP) port. Default: 6379
+  -s <path>               A Unix socket, instead of host and port
   --live                  Only check that the server answers. This needs no password
-  --timeout <seconds>     For the whole check. Default: 3
+  --timeout <seconds>     Time limit for the whole check. Default: 3
   --user <name>           A user who may run INFO
   --password-file <path>  A file with the password. Default: REDISCLI_AUTH, or the file that SKEIN_AUTH_FILE names
   --tls                   Use TLS; --cacert, --cert, --key, --sni and --insecure work as in skein cli

@@ -51,7 +51,7 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     // At `maxclients`, the server rejects a TLS handshake with this alert, so the server is alive.
     const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
     if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')
-      return isLiveness ? [] : ['refused: The server takes no TLS connection now, as at maxclients.'];
+      return isLiveness ? [] : ['refused: The server is rejecting TLS connections, for example because maxclients is reached.'];
     // On a Unix socket, a server that rejects the client can close the connection before the command is written. The
     // server is then alive.
     if (code === 'EPIPE' && isLiveness) return [];
@@ -64,6 +64,6 @@ function reasonsIn(info: string): string[] {
   const fields = new Map(Array.from(info.matchAll(/^(\w+):(.*)$/gm), ([, name, value]) => [name, value]));
   if (fields.get('ready') === '1') return [];
   const reasons = fields.get('not_ready_reasons');
-  if (!reasons) return ['refused: The server has no INFO health.'];
+  if (!reasons) return ['refused: The server does not support INFO health.'];
   return reasons.split(',').map((reason) => `${reason}: ${fields.get(`not_ready_${reason.replaceAll('-', '_')}`)}`);
 }

@@ -8,33 +8,33 @@ import { parseServerUri } from '../cli/server-uri.ts';
 
 const KIND_NAMES = OTHER_STATE.map(({ name }) => name);
 
-export const MIGRATE_USAGE = `Usage: skein migrate --from <url> [--to <url>] [options]    Move into Skein
-       skein migrate --to <url> [--from <url>] [options]    Move out of Skein
+export const MIGRATE_USAGE = `Usage: skein migrate --from <url> [--to <url>] [options]    Migrate into Skein
+       skein migrate --to <url> [--from <url>] [options]    Migrate out of Skein
 
-Moves all databases and functions between Skein and Redis or Valkey (7.0 or later), and into Skein also the search
-indexes. It looks at both servers and reports, copies, and compares.
-It hands over only when told. It never changes the data of the source.
+Migrates all databases and functions between Skein and Redis or Valkey (7.0 or later). Search indexes are migrated only
+into Skein. It checks both servers, prints a report, copies the data, and compares it.
+The final handover happens only if you request it. The source's data is never modified.
 
-A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. The one that is left out is redis://127.0.0.1:6379.
+A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. An omitted URL defaults to redis://127.0.0.1:6379.
 Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then redis://user@host names the user.
 
-  --check               Only look and report
-  --hand-over           At the end, pause the writes at the source and make the target complete. Without it, a terminal asks
-  --no-pause            With --hand-over: you have stopped all writers, because the source forbids CLIENT PAUSE
-  --replace             Delete the data that the target has
-  --skip-unknown-types  Leave out keys of types that Skein does not have, and list them
-  --accept-losses       Move keys without what the target cannot hold, such as expiry times of hash fields, and list them
+  --check               Only check both servers and print the report
+  --hand-over           Finally, pause writes at the source and finish the copy. Without this option, you are asked on a terminal
+  --no-pause            With --hand-over, if the source forbids CLIENT PAUSE: do not pause it. You must stop all writers yourself
+  --replace             Delete any existing data at the target
+  --skip-unknown-types  Skip keys of types that Skein does not support, and list them
+  --accept-losses       Drop data that the target cannot store, such as hash field expiry times, and list the affected keys
   --accept-missing <kinds>
-                        Go on although the target lacks some of these, and list them: ${KIND_NAMES.join(',')}
-  --aliases <names>     The aliases of the source's indexes, with commas, or '' if it has none. Redis before 8.10 cannot list them
-  --method <name>       replica: the target follows the source, and the pause is short. scan: SCAN, DUMP and RESTORE, and the
+                        Continue even if items of these kinds are missing at the target, and list them: ${KIND_NAMES.join(',')}
+  --aliases <names>     The source's index aliases, separated by commas, or '' if there are none. Redis before 8.10 cannot list them
+  --method <name>       replica: the target replicates the source, and the pause is short. scan: uses SCAN, DUMP and RESTORE; the
                         pause lasts while all keys are compared. Default: replica if both servers allow it
   --source-address <host:port>
-                        Where the target reaches the source, if that is not the address in the URL
+                        The address at which the target can reach the source, if it differs from the URL
   --cacert <file>, --cert <file>, --key <file>, --insecure
-                        For TLS, as in skein cli. The certificate must be that of the host
+                        TLS options, as in skein cli. The server's certificate must match the host name
 
-Exit status 0: done. After any other end, keep the clients at the source and run the same command again, with --replace if it asks for that.
+Exit status 0 means success. Otherwise keep your clients on the source and run the same command again, adding --replace if it asks for that.
 `;
 
 export const METHODS = ['replica', 'scan'] as const;
@@ -88,8 +88,8 @@ const LOCAL = { host: '127.0.0.1', port: 6379 };
 /** Throws UsageError. */
 export function parseMigrateOptions(args: readonly string[], env: NodeJS.ProcessEnv): MigrateOptions {
   const values = parseWords(args);
-  if (values.from === undefined && values.to === undefined) throw new UsageError('Give --from, --to, or both.');
-  if (values.check && values['hand-over']) throw new UsageError('--check and --hand-over exclude each other.');
+  if (values.from === undefined && values.to === undefined) throw new UsageError('Specify --from, --to, or both.');
+  if (values.check && values['hand-over']) throw new UsageError('--check and --hand-over cannot be used together.');
   const method = METHODS.find((name) => name === values.method) ?? null;
   if (method === null && values.method !== undefined) throw new UsageError('--method takes replica or scan.');
   const { cacert, cert, key, insecure = false } = values;
@@ -114,14 +114,14 @@ export function parseMigrateOptions(args: readonly string[], env: NodeJS.Process
 export function parseKinds(lists: readonly string[] = []): string[] {
   const names = lists.flatMap((list) => list.split(','));
   if (names.every((name) => KIND_NAMES.includes(name))) return names;
-  throw new UsageError(`--accept-missing takes some of ${KIND_NAMES.join(',')}.`);
+  throw new UsageError(`--accept-missing takes one or more of ${KIND_NAMES.join(',')}.`);
 }
 
 function parseWords(args: readonly string[]) {
   try {
     return parseArgs({ args: [...args], options: OPTIONS }).values;
   } catch {
-    throw new UsageError('An option is not known, or lacks its value.');
+    throw new UsageError('Unknown option, or an option is missing its value.');
   }
 }
 
@@ -129,7 +129,7 @@ function endpointOf(option: string, url = 'redis://', password = '', tls: Addres
   // Validate strictly, because otherwise part of a password could be parsed as the host name and then be printed.
   if (!/^rediss?:\/\/([^@/]*@)?(\[[\da-f:.]+\]|[\w.-]*)(:\d{1,5})?(\/0?)?$/i.test(url))
     throw new UsageError(
-      `--${option} takes redis://[[user:]password@]host[:port]. It names no database, because all are moved. ` +
+      `--${option} takes redis://[[user:]password@]host[:port]. Do not specify a database: all are migrated. ` +
         'In a password, write %40 for @ and %2F for /.',
     );
   const { isTls, db: _, ...named } = parseServerUri(url);

@@ -55,14 +55,14 @@ export class Omissions {
    */
   recordMissing(kind: StateKind, names: readonly string[]): void {
     const quoted = names.map(quoteWord);
-    const sentence = `The target would lack, or differ in, ${countedItems(kind, names.length)} of the source: ${examples(quoted)}.`;
+    const sentence = `The target is missing, or has a different version of, ${countedItems(kind, names.length)} of the source: ${examples(quoted)}.`;
     if (names.length === 0) this.missing.delete(kind);
     else this.missing.set(kind, { sentence, names: quoted.map((name) => `${kind.title[0]} ${name}`) });
   }
 
   /** Records the items of a kind that cannot be migrated. Each of `problems` names an item and gives the reason. */
   recordProblems(kind: StateKind, problems: readonly string[]): void {
-    const sentence = `Of the ${kind.title[1]} of the source, the target would lack: ${examples(problems)}.`;
+    const sentence = `Some ${kind.title[1]} cannot be migrated, so the target would lack: ${examples(problems)}.`;
     if (problems.length === 0) this.missing.delete(kind);
     else this.missing.set(kind, { sentence, names: problems });
   }
@@ -76,7 +76,7 @@ export class Omissions {
   /** Prints what was found since the last call. */
   list(): void {
     const { unknown, lossy, listed } = this;
-    showLines('Left out, because Skein does not have their type', [...unknown.values()].slice(listed.unknown));
+    showLines('Left out, because Skein does not support their type', [...unknown.values()].slice(listed.unknown));
     showLines(
       'Without their field or member expiry times, idempotent producers or nacked entries',
       [...lossy].slice(listed.lossy),
@@ -96,7 +96,7 @@ export class Omissions {
     const obstacles: string[] = [];
     if (unknown.size > 0 && !options.skipsUnknownTypes)
       obstacles.push(
-        `Skein does not have the type of ${counted(unknown.size, 'keys')}: ${examples(unknown.values())}. --skip-unknown-types leaves them out.`,
+        `Skein does not support the type of ${counted(unknown.size, 'keys')}: ${examples(unknown.values())}. --skip-unknown-types leaves them out.`,
       );
     if (lossy.size > 0 && !options.acceptsLosses)
       obstacles.push(
@@ -105,7 +105,7 @@ export class Omissions {
       );
     for (const [{ name, advice }, { sentence }] of this.missing)
       if (!options.acceptedMissing.includes(name))
-        obstacles.push(`${sentence} ${advice} --accept-missing ${name} goes on without them.`);
+        obstacles.push(`${sentence} ${advice} --accept-missing ${name} continues without them.`);
     return obstacles;
   }
 }

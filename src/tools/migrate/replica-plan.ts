@@ -81,7 +81,7 @@ async function settingsOfTarget(
   const settings = [];
   for (const { name, value, usual } of wanted) {
     const present = await target.setting(name);
-    if (present === null && value !== usual) return `the target forbids CONFIG, so it cannot get ${name}`;
+    if (present === null && value !== usual) return `the target forbids CONFIG, so ${name} cannot be set`;
     // When resuming, the value that the earlier run overwrote is unknown, so the default is restored.
     const afterwards = resumes ? usual : (present ?? usual);
     if ((present ?? usual) !== value || afterwards !== value) settings.push({ name, value, afterwards });

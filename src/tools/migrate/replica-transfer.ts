@@ -30,7 +30,7 @@ export class CannotFollowError extends MigrateError {}
 /** `prepare` waits for the target and compares; `complete` needs the source paused, and throws if keys still differ. */
 export class ReplicaTransfer implements Transfer {
   readonly interim =
-    'The target goes on following the source. To finish, run the command again with --hand-over. To give up, send REPLICAOF NO ONE to the target.';
+    'The target keeps replicating from the source. To finish, run the command again with --hand-over. To cancel, send REPLICAOF NO ONE to the target.';
   private readonly values: KeyValues;
   private readonly plan: ReplicaPlan;
   /** The keys that were different when they were last compared. */
@@ -46,7 +46,7 @@ export class ReplicaTransfer implements Transfer {
 
   async prepare(): Promise<void> {
     await this.follow();
-    say('The target follows the source.');
+    say('The target is replicating from the source.');
     const { target } = this.values;
     target.isReadOnly = (await target.setting('replica-read-only')) !== 'no';
     await copyState(this.values, true);
@@ -55,7 +55,7 @@ export class ReplicaTransfer implements Transfer {
     this.comparedAdds = await this.vectorAdds();
     const keys = await this.compareAll();
     await this.compareSuspects();
-    const rest = `Only ${differenceText(this.suspects)} differed, perhaps by writes on their way. The hand-over compares them again.`;
+    const rest = `Only ${differenceText(this.suspects)} differed, possibly because of writes in flight. They are compared again during the hand-over.`;
     say(`Compared ${counted(keys, 'keys')}. ${this.suspects.length === 0 ? 'All are equal.' : rest}`);
   }
 
@@ -154,7 +154,7 @@ export class ReplicaTransfer implements Transfer {
     const dialect = (await source.info('replication')).get('repl_dialect');
     if (target.isSkein || dialect === undefined || dialect === target.dialect.name) return;
     say(
-      `It gets the dialect ${dialect}. If keys differ, set repl-dialect ${target.dialect.name} at the source, or use --method scan.`,
+      `The source sends it the dialect ${dialect}. If keys differ, set repl-dialect ${target.dialect.name} at the source, or use --method scan.`,
     );
   }
 
@@ -164,7 +164,7 @@ export class ReplicaTransfer implements Transfer {
 
   private async awaitLink(syncsBefore: number): Promise<void> {
     const { host, port } = this.plan;
-    const advice = 'Its log says why. See also --source-address and --method scan.';
+    const advice = 'Check its log for the cause. See also --source-address and --method scan.';
     for (let activeMs = performance.now(); ; await pause(POLL_MS)) {
       const state = await this.targetState();
       if (state.get('master_link_status') === 'up') return;
@@ -172,7 +172,7 @@ export class ReplicaTransfer implements Transfer {
         throw new MigrateError(`The target has failed ${MAX_FULL_SYNCS} times to load the data. ${advice}`);
       if (state.get('master_sync_in_progress') === '1' || (await this.isSourceSaving())) activeMs = performance.now();
       if (performance.now() - activeMs > STALL_MS)
-        throw new MigrateError(`The target gets no link to the source at ${host}:${port}. ${advice}`);
+        throw new MigrateError(`The target cannot establish a replication link to the source at ${host}:${port}. ${advice}`);
       const [read, total] = ['read', 'total'].map((what) => Number(state.get(`master_sync_${what}_bytes`) ?? 0));
       showBar('Copying', read, total, 'bytes');
     }
@@ -187,7 +187,7 @@ export class ReplicaTransfer implements Transfer {
     const state = await this.values.target.info('replication');
     if (state.get('role') !== 'slave') throw new MigrateError('The target is no longer a replica.');
     const error = state.get('master_apply_error');
-    if (error !== undefined) throw new CannotFollowError(`The target cannot follow the source: ${error}`);
+    if (error !== undefined) throw new CannotFollowError(`The target cannot replicate from the source: ${error}`);
     return state;
   }
 
@@ -200,12 +200,12 @@ export class ReplicaTransfer implements Transfer {
       const state = await this.targetState();
       const isLinked = state.get('master_link_status') === 'up';
       if (isLinked && state.get('master_replid') !== goal.get('master_replid'))
-        throw new MigrateError('The target follows another server than the source. See --source-address.');
+        throw new MigrateError('The target is replicating from a server other than the source. See --source-address.');
       const offset = Number(state.get('slave_repl_offset'));
       if (isLinked && offset >= end) return;
       if (offset !== reached) [reached, activeMs] = [offset, performance.now()];
       if (performance.now() - activeMs > STALL_MS)
-        throw new MigrateError('The target does not catch up with the source.');
+        throw new MigrateError('The target is not catching up with the source.');
       showBar('Catching up, behind by', end - offset, 0, 'bytes');
     }
   }

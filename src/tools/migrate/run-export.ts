@@ -20,19 +20,20 @@ const UNEXPORTED = OTHER_STATE.filter(({ isExported }) => !isExported);
 
 const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory>] [options]
 
-Writes all databases and functions of a stopped Skein, or of a stopped member of a Raft group, into one RDB file.
+Writes all databases and functions of a stopped Skein server or Raft member to one RDB file.
 It changes no data in the server's directory, and needs as much memory as the server.
 
   --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6), redis-8 (8.8 and later), or valkey-9
-  --dir <directory>  The directory of the server. Default: data
-  --accept-losses    Write keys without what that server cannot hold, such as expiry times of hash fields, and list them
+  --dir <directory>  The server's data directory. Default: data
+  --accept-losses    Drop data that the chosen server cannot store, such as hash field expiry times, and list the affected keys
   --accept-missing <kinds>
-                     Go on without what other servers do not load from the file, and list it: ${UNEXPORTED.map(({ name }) => name).join(',')}
+                     Continue without these kinds of items, which other servers do not load from the file, and list them: ${UNEXPORTED.map(({ name }) => name).join(',')}
   --replace          Overwrite the file if it exists
   --appendonly yes|no, --databases <number>, --appenddirname <name>, --dbfilename <name>
-                     The settings of the server. appendonly is needed if there are append-only files and a snapshot
+                     The server's settings. --appendonly is required if both append-only files and an RDB file exist
 
-Start Redis or Valkey in a new directory that has the file: as dump.rdb for appendonly no, as appendonly.aof for appendonly yes.
+To load the file, start Redis or Valkey in a new directory that contains it, named dump.rdb (with appendonly no) or
+appendonly.aof (with appendonly yes).
 `;
 
 const TEXT = { type: 'string' } as const;
@@ -92,7 +93,7 @@ function exportData(options: ExportOptions): void {
   if (kind === 'snapshot')
     say(`This is the snapshot of ${statSync(path).mtime.toISOString()}. Later writes are not in it.`);
   if (kind === 'raft')
-    say('This is the log of one member. Only the last leader is sure to have all acknowledged writes.');
+    say('This is the log of one member. Only the last leader is guaranteed to have all acknowledged writes.');
 }
 
 function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): Omissions {
@@ -110,7 +111,7 @@ function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): 
 function parse(args: readonly string[]): ExportOptions {
   const values = parseWords(args);
   const { rdb, appendonly, databases, dir = 'data', appenddirname = 'appendonlydir', dbfilename = 'dump.rdb' } = values;
-  if (rdb === undefined) throw new UsageError('Name the file with --rdb.');
+  if (rdb === undefined) throw new UsageError('Specify the output file with --rdb.');
   if (values.for === undefined || !isPeerDialectName(values.for))
     throw new UsageError(`--for takes one of ${PEER_DIALECT_NAMES.join(', ')}.`);
   if (appendonly !== undefined && !/^(yes|no)$/.test(appendonly)) throw new UsageError('--appendonly takes yes or no.');

@@ -55,7 +55,7 @@ async function migrate(options: MigrateOptions): Promise<void> {
   const chosen = await chooseTransfer(values, options);
   if (options.onlyChecks) {
     values.omissions.list();
-    return say('Nothing stands in the way. Nothing was changed.');
+    return say('No obstacles found. Nothing was changed.');
   }
   const transfer = await prepared(chosen, values, options);
   values.omissions.list();
@@ -71,9 +71,9 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   const obstacles = [...(await unfitTarget(source, target, options, resumes)), ...(await surveyKeys(values))];
   const plan = await choosePlan(values, options);
   if (typeof plan === 'string' && options.method === 'replica')
-    obstacles.push(`The method replica is not possible: ${plan}.`);
+    obstacles.push(`The replica method is not possible: ${plan}.`);
   if (typeof plan === 'string' && resumes)
-    obstacles.push('The target is a replica. For the method scan, send it REPLICAOF NO ONE.');
+    obstacles.push('The target is a replica. To use the scan method, send it REPLICAOF NO ONE.');
   // The timeout is invalid on purpose. The error tells whether the command is allowed.
   const [refusal] = await source.tryAll([['CLIENT', 'PAUSE', 'no-timeout', 'WRITE']]);
   if (options.pauses && !refusal.text.includes('not an integer'))
@@ -82,7 +82,7 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   showSentences('Method', [
     typeof plan === 'string'
       ? `scan, because ${plan}. During the hand-over, writes wait until all keys are compared.`
-      : `replica: the target ${resumes ? 'goes on following' : 'will follow'} ${plan.host}:${plan.port}.`,
+      : `replica: the target ${resumes ? 'keeps replicating from' : 'will replicate from'} ${plan.host}:${plan.port}.`,
   ]);
   refuse([...obstacles, ...values.omissions.obstacles()]);
   return typeof plan === 'string' ? new ScanTransfer(values, options.replaces) : new ReplicaTransfer(values, plan);
@@ -107,7 +107,7 @@ async function prepared(transfer: Transfer, values: KeyValues, { method }: Migra
   } catch (error) {
     if (!(error instanceof CannotFollowError) || method !== null) throw error;
     say(
-      `${error.message} Going on with the method scan: during the hand-over, writes wait until all keys are compared.`,
+      `${error.message} Falling back to the scan method: during the hand-over, writes wait until all keys are compared.`,
     );
   }
   await transfer.release();
@@ -142,7 +142,7 @@ async function isConfirmedAwake({ source, target }: KeyValues): Promise<boolean>
 async function handOver(transfer: Transfer, values: KeyValues, { pauses }: MigrateOptions): Promise<void> {
   const writes = new WritePause(await values.source.another(), pauses);
   const begunMs = performance.now();
-  say(pauses ? 'Pausing the writes at the source.' : 'The source must take no writes from now on.');
+  say(pauses ? 'Pausing the writes at the source.' : 'The source must not receive any writes from now on.');
   try {
     await writes.begin();
     await transfer.complete().catch(async (error: unknown) => {
@@ -166,6 +166,6 @@ async function handOver(transfer: Transfer, values: KeyValues, { pauses }: Migra
   );
   if (pauses)
     say(
-      `Writes at the source wait for ${FINAL_PAUSE_HOURS} hours, until its restart, or until CLIENT UNPAUSE. Its data is unchanged.`,
+      `Writes at the source stay paused for ${FINAL_PAUSE_HOURS} hours, or until it is restarted or receives CLIENT UNPAUSE. Its data is unchanged.`,
     );
 }

@@ -11,7 +11,7 @@ import { refuseDifferences, type Transfer, watchEvictions } from './transfer.ts'
 /** `prepare` makes the first copy while clients write; `complete` needs the source paused. */
 export class ScanTransfer implements Transfer {
   readonly interim =
-    'The target has a copy that is not compared, and gets no further writes. To finish, run the command again with --replace --hand-over.';
+    'The target has an unverified copy, and does not receive further writes from the source. To finish, run the command again with --replace --hand-over.';
   private readonly values: KeyValues;
   private readonly replaces: boolean;
 

@@ -58,7 +58,7 @@ export async function unfitServers(source: Peer, target: Peer): Promise<string[]
   const id = source.facts.get('run_id');
   if (id !== undefined && id === target.facts.get('run_id')) obstacles.push('Source and target are the same server.');
   if (source.facts.get('role') !== 'master')
-    obstacles.push('The source is a replica, whose writes cannot be paused. Name its master.');
+    obstacles.push('The source is a replica, whose writes cannot be paused. Use its master as the source.');
   for (const peer of [source, target]) {
     const { role, facts, isRaft } = peer;
     if (peer.isSkein && ![null, 'skein', 'redis-8'].includes(await peer.setting('dump-dialect')))
@@ -68,7 +68,7 @@ export async function unfitServers(source: Peer, target: Peer): Promise<string[]
         `The ${role} is older than Redis ${OLDEST_VERSION}.0. Skein can load its files, or be its replica.`,
       );
     if (!isRaft && facts.get('cluster_enabled') === '1')
-      obstacles.push(`The ${role} is in cluster mode. A cluster moves node by node: see docs/guide/cluster.md.`);
+      obstacles.push(`The ${role} is in cluster mode. Migrate a cluster node by node: see docs/guide/cluster.md.`);
     if ([...facts].some(([name, value]) => /^raft_region\d/.test(name) && !value.includes('role=leader')))
       obstacles.push(
         `The regions of the ${role} have several leaders. Set raft-redirect proxy, so that one leads all.`,
@@ -91,14 +91,14 @@ export async function unfitTarget(
   const keys = await target.keyCount();
   const held = [...(keys > 0 ? [counted(keys, 'keys')] : []), ...(await heldState(target))];
   if (!resumes && target.facts.get('role') !== 'master')
-    obstacles.push('The target is a replica of another server. REPLICAOF NO ONE ends that.');
+    obstacles.push('The target is a replica of another server. Send it REPLICAOF NO ONE first.');
   else if (!resumes && keys > 0 && (await source.keyCount()) === 0)
     obstacles.push(
       `The source has no keys, and the target has ${counted(keys, 'keys')}. Are --from and --to swapped? If not, empty the target yourself.`,
     );
   else if (!resumes && keys > 0 && options.pauses && seemsHandedOver(source))
     obstacles.push(
-      'The source is paused as after a hand-over, so the target may have newer data. If it has not, send CLIENT UNPAUSE to the source.',
+      'The source is paused as after a hand-over, so the target may have newer data. If it does not, send CLIENT UNPAUSE to the source.',
     );
   else if (!resumes && held.length > 0 && !options.replaces)
     obstacles.push(`The target has ${held.join(' and ')}. --replace deletes them.`);
@@ -112,7 +112,7 @@ export async function unfitTarget(
       ])
     )[0].kind === 'error'
   )
-    obstacles.push(`The source uses database ${lastDb}, which the target does not have. See its setting databases.`);
+    obstacles.push(`The source uses database ${lastDb}, which the target does not have. Increase its "databases" setting.`);
   return obstacles;
 }
 
@@ -128,7 +128,7 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const lacking = await typesLackingAt(target);
   const stranded: string[] = [];
   const mayLose = !target.isSkein && target.dialect.name !== 'redis-8';
-  for await (const { db, keys } of source.scan('Looking at the keys')) {
+  for await (const { db, keys } of source.scan('Checking keys')) {
     const types = (await source.askAll(keys.map((key) => ['TYPE', key]))).map(({ text }) => text);
     for (const [i, type] of types.entries()) {
       if (!known.has(type)) omissions.recordUnknown(db, keys[i], type);
@@ -179,16 +179,16 @@ export async function notesForOperator(source: Peer, target: Peer, skewMs: numbe
   const notes = [...(await moduleNotes(source, target)), ...(await settingNotes(source, target))];
   if (await hasForeignIndexes(source))
     notes.push(
-      'The source does not show the options TEMPORARY and PHONETIC of its indexes, and may not show EF_RUNTIME and EPSILON. Indexes move without them.',
+      'The source does not show the options TEMPORARY and PHONETIC of its indexes, and may not show EF_RUNTIME and EPSILON. Indexes are migrated without them.',
     );
   const scripts = Number(source.facts.get('number_of_cached_scripts'));
   if (scripts > 0)
     notes.push(
-      `The source has cached ${counted(scripts, 'scripts')}. At the target EVALSHA gets NOSCRIPT, and clients must send them again.`,
+      `The source has cached ${counted(scripts, 'scripts')}. At the target, EVALSHA fails with NOSCRIPT until clients load them again.`,
     );
   const [used, max] = [Number(source.facts.get('used_memory')), Number(target.facts.get('maxmemory'))];
   if (max > 0 && used > max)
-    notes.push(`The source uses more memory than maxmemory of the target, ${humanBytes(max)}.`);
+    notes.push(`The source uses more memory than the target's maxmemory, ${humanBytes(max)}.`);
   if (skewMs > NOTABLE_SKEW_MS)
     notes.push(
       `The clocks of the servers differ by ${Math.round(skewMs / 1000)} s. Keys will expire that much earlier or later.`,

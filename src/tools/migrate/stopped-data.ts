@@ -50,7 +50,7 @@ export function isDataPath(file: string, { dir, appenddirname, dbfilename }: Dat
 export function loadStoppedData(settings: DataSettings): StoppedData {
   const { dir } = settings;
   if (realDirectory(dir) === null)
-    throw new ReplayRefusedError(`${resolve(dir)} is no directory. Name that of the server with --dir.`);
+    throw new ReplayRefusedError(`${resolve(dir)} is not a directory. Specify the server's directory with --dir.`);
   const claims = new Claims();
   try {
     for (const directory of [raftDirectory(dir), resolve(dir, settings.appenddirname)])
@@ -94,11 +94,11 @@ function choosesJournals(journals: string, snapshot: string, appendonly: boolean
   const [hasJournals, hasSnapshot] = [`${journals}/${TOP_MANIFEST}`, snapshot].map(systemFiles.exists);
   if (appendonly === null && hasJournals && hasSnapshot)
     throw new ReplayRefusedError(
-      `There are ${journals} and ${snapshot}. Give the setting of the server: --appendonly yes or no.`,
+      `Both ${journals} and ${snapshot} exist. Specify the server's setting: --appendonly yes or no.`,
     );
   const isChosen = appendonly ?? hasJournals;
   if (isChosen ? hasJournals : hasSnapshot) return isChosen;
-  throw new ReplayRefusedError(`There is no data of Skein in ${isChosen ? journals : dirname(snapshot)}.`);
+  throw new ReplayRefusedError(`There is no Skein data in ${isChosen ? journals : dirname(snapshot)}.`);
 }
 
 function loadJournals(directory: string, databases: number | null): OfflineData {
@@ -111,7 +111,7 @@ function loadJournals(directory: string, databases: number | null): OfflineData 
 }
 
 function wholeData(directory: string, { data, skipped, gap }: Replayed): OfflineData {
-  if (gap !== undefined) throw new ReplayRefusedError(`${directory}: ${gap}. Export another one.`);
+  if (gap !== undefined) throw new ReplayRefusedError(`${directory}: ${gap}. Export another member.`);
   if (skipped.length === 0) return data;
   throw new ReplayRefusedError(`${skipped.length} records cannot be applied. See: skein check --replay ${directory}`);
 }

@@ -29,7 +29,7 @@ export async function watchEvictions(target: Peer): Promise<() => Promise<void>>
   const evictions = async () => (await target.info('stats')).get('evicted_keys');
   const before = await evictions();
   return async () => {
-    if ((await evictions()) !== before) throw new MigrateError('The target evicts keys. Raise its maxmemory.');
+    if ((await evictions()) !== before) throw new MigrateError('The target is evicting keys. Raise its maxmemory.');
   };
 }
 

@@ -67,7 +67,7 @@ export class WritePause {
     const { certain, blocking } = await check;
     const wasPaused = this.pauses && !this.hasLapsed && Date.now() < this.leaseEndMs;
     if (certain !== this.before.certain || (!wasPaused && blocking !== this.before.blocking))
-      throw new MigrateError('The source has taken writes during the hand-over, or has changed its role.');
+      throw new MigrateError('The source accepted writes during the hand-over, or its role changed.');
   }
 
   /** Extends the pause to FINAL_PAUSE_HOURS, then runs `verify`. */
@@ -102,7 +102,7 @@ export class WritePause {
     // This tool's own commands would appear in commandstats, so an empty result means that the server does not count
     // commands.
     if (calls.size === 0)
-      throw new MigrateError('The source does not count its commands, so nothing shows that it takes no writes.');
+      throw new MigrateError('The source does not count its commands (INFO commandstats), so the absence of writes cannot be verified.');
     const specs = (await source.ask('COMMAND', 'INFO', 'ping', ...calls.keys())).items.slice(1);
     const writes = (blocks: boolean) =>
       [...calls].filter((_, i) => {

@@ -21,7 +21,7 @@ const WATCH_SHARE = 0.4;
 
 function reportOf({ before, after, notes }: Observation, generatorBusy?: number): LimitReport {
   const diagnosis = diagnose(before, after, generatorBusy);
-  if (diagnosis === null) throw new Error('the statistics were reset in the meantime');
+  if (diagnosis === null) throw new Error('the statistics were reset during the measurement');
   return { ...diagnosis, notes };
 }
 

@@ -117,8 +117,8 @@ export function factLines(facts: MachineFacts): string[] {
 /** Returns one piece of advice for each problem found in `facts`. */
 export function adviceFor(facts: MachineFacts): string[] {
   const advice: [applies: boolean, text: string][] = [
-    [facts.busy > BUSY_MACHINE, 'Other programs use the CPU. They disturb the measurement, and it slows them down.'],
-    [facts.governor === 'powersave', 'Cores that save power wake slowly. Try: cpupower frequency-set -g performance'],
+    [facts.busy > BUSY_MACHINE, 'Other programs are using the CPU. They distort the measurement, and it slows them down.'],
+    [facts.governor === 'powersave', 'The powersave governor makes cores wake up slowly. Try: cpupower frequency-set -g performance'],
     [
       facts.hugePages === 'never',
       'Huge pages speed up large data sets, and Skein does not fork. Try: echo madvise > /sys/kernel/mm/transparent_hugepage/enabled',
@@ -133,7 +133,7 @@ export function adviceFor(facts: MachineFacts): string[] {
     ],
     [
       facts.diskIsMemory,
-      'The directory is in memory, so a sync costs nothing. Name a directory on your data disk with --dir.',
+      'The directory is in memory, so a sync costs nothing. Specify a directory on your data disk with --dir.',
     ],
     [
       facts.syncMs > SLOW_SYNC_MS,

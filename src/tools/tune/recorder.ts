@@ -81,7 +81,7 @@ export function workloadBetween(
   const calls = all.filter(([name]) => !HOUSEKEEPING.test(name) && name !== 'cluster');
   const mix = Object.fromEntries(calls.filter(([name]) => IMITATIONS.has(name)));
   const notImitated = Object.fromEntries(calls.filter(([name]) => !IMITATIONS.has(name)));
-  if (calls.length === 0) throw new Error('the server ran no commands of applications. Record while it is under load');
+  if (calls.length === 0) throw new Error('the server ran no application commands. Record while it is under load');
   if (Object.keys(mix).length === 0) throw new Error(`cannot imitate any of: ${Object.keys(notImitated).join(', ')}`);
   const [total, work] = [all, calls].map((some) => sumOf(some.map(([, count]) => count)));
   const lookups = grown('keyspace_hits') + grown('keyspace_misses');

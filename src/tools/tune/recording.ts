@@ -38,7 +38,7 @@ export function readRecording(path: string): Recording {
     if (fsync !== null && !Object.hasOwn(DURABILITIES, fsync))
       throw new Error('fsync must be always, everysec, no or off.');
     const unknown = Object.keys(given ?? {}).find((name) => !(name in USUAL_WORKLOAD));
-    if (unknown !== undefined) throw new Error(`a workload has no '${unknown}'.`);
+    if (unknown !== undefined) throw new Error(`unknown workload field '${unknown}'.`);
     const workload = { ...USUAL_WORKLOAD, ...given };
     checkWorkload(workload);
     return { workload, fsync, notImitated: { ...notImitated }, hotKeysUnknown: hotKeysUnknown === true };
@@ -56,6 +56,6 @@ export function gapsOf({ workload, notImitated, hotKeysUnknown }: Recording): st
   gaps.push(`Cannot imitate: ${sharesText(notImitated, total)}.`);
   if (Object.keys(notImitated).some((name) => /^(eval|fcall|exec)/.test(name)))
     gaps.push('The commands inside scripts and transactions are sent as plain commands, in a pipeline.');
-  if (missing > total / 5) gaps.push('That is much of your load, so check the result with your application.');
+  if (missing > total / 5) gaps.push('These commands are a large part of your load, so check the result with your application.');
   return gaps;
 }

@@ -32,7 +32,7 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 class Interrupted extends Error {
   readonly status: number;
 
-  constructor(signal: NodeJS.Signals, message = 'interrupted. Its servers and files are removed') {
+  constructor(signal: NodeJS.Signals, message = 'interrupted. The trial servers and their files were removed') {
     super(message);
     this.status = 128 + constants.signals[signal];
   }
@@ -112,11 +112,11 @@ async function showWorkload(options: TuneOptions): Promise<Recording> {
   showSentences('Workload', [
     ...workloadText(recording.workload).split('; '),
     recording.fsync === null
-      ? 'appendfsync everysec is assumed; name your policy with --fsync'
+      ? 'appendfsync everysec is assumed; specify your policy with --fsync'
       : durabilityLines(recording.fsync).join(', '),
     ...gapsOf(recording),
     ...(options.recordedServer
-      ? ['Size and pipeline are estimated averages. Statistics show no hash tags: see --slots.']
+      ? ['Value size and pipeline depth are estimated averages. Statistics do not reveal hash tags: see --slots.']
       : []),
   ]);
   return recording;
@@ -204,7 +204,7 @@ async function tune(servers: TrialServers, recording: Recording, options: TuneOp
   const bed = { servers, generator, workload: { ...recording.workload, keys }, rounds };
   const measure = async () => {
     const found = await search(plan, bed);
-    showProgress('Looking for the limit');
+    showProgress('Looking for the bottleneck');
     return { found, limit: await findTrialLimit(bed, found.winner, limitMs) };
   };
   const { found, limit } = await measure().finally(() => generator.close());

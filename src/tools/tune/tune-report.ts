@@ -102,7 +102,7 @@ export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: 
       runMs < SETTLING_MS / 2,
       'The runs were too short for the server to warm up and spread its connections. Raise --seconds.',
     ],
-    [skipped.length > 0, `The time did not suffice for: ${skipped.join(', ')}. Raise --seconds.`],
+    [skipped.length > 0, `Skipped for lack of time: ${skipped.join(', ')}. Raise --seconds.`],
   ];
   return doubts.filter(([applies]) => applies).map(([, text]) => text);
 }

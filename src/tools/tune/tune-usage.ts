@@ -1,12 +1,12 @@
 /** The text of `skein tune --help`. */
 export const TUNE_USAGE = `Usage: skein tune [options]
 
-Finds the settings that serve a workload best on this machine, and what limits
-it. It measures servers of its own in a temporary directory, and uses all cores
-while it runs. With --live it only watches a server that is already running.
+Finds the best settings for a workload on this machine, and the bottleneck. It
+benchmarks its own servers in a temporary directory, and uses all cores while
+it runs. With --live, it only observes a server that is already running.
 
-Limit of a running Skein (changes no data and no setting)
-  --live <server>        Name the limit: the clients, the cores, a hot key, a hot
+Bottleneck of a running Skein server (changes no data and no setting)
+  --live <server>        Find the bottleneck: clients, cores, a hot key, a hot
                          shard, a slow command, the disk or memory. The address,
                          login and TLS options are the same as for --record.
   --seconds 10           How long to watch
@@ -19,7 +19,7 @@ Workload
   --hot-keys 1           Number of hot keys
   --clients 50           Number of connections
   --pipeline 1           Commands that a client sends at once
-  --slots all            Hash slots of the keys: all, client (one each), or one
+  --slots all            Hash slots used: all, client (one per client), or one
   --workload <file>      Read the workload from a file; options override it
   --save <file>          Write the workload to a new file, and do not measure
 
@@ -31,15 +31,15 @@ Workload of a running Skein or Redis (saves no key names and no values)
 
 Search
   --seconds 180          Time budget
-  --goal throughput      What counts: throughput, p99, or cpu (per command)
-  --fsync everysec       Your durability: always, everysec, no, or off (no
+  --goal throughput      What to optimize: throughput, p99, or cpu (per command)
+  --fsync everysec       Your fsync policy: always, everysec, no, or off (no
                          append-only file). The result never changes it.
-  --compare-fsync <list> Other policies to show the cost of, or none (default: all)
+  --compare-fsync <list> Other policies to compare with, or none (default: all)
   --workers <list>  --shards <list>  --connection-routing <list>  --cross-shard <list>
                          Values to try, such as 4,2,8. The first is the baseline.
   --rounds 5             Runs of each candidate
   --load-threads <n>     Threads of the load generator (default: half the cores)
-  --dir <path>           Where the temporary directory goes: choose your data disk
+  --dir <path>           Parent of the temporary directory; use your data disk
   --machine              Show facts and advice about the machine, and do not measure
 
 Examples

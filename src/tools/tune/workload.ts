@@ -54,7 +54,7 @@ export function checkWorkload(workload: Workload): void {
     throw new UsageError('hotPercent must be a whole number from 0 to 100.');
   if (!Object.hasOwn(SLOT_USES, workload.slots)) throw new UsageError('slots must be all, client or one.');
   const mix = Object.entries(workload.mix ?? {});
-  if (mix.length === 0) throw new UsageError('The mix names no command.');
+  if (mix.length === 0) throw new UsageError('The mix must contain at least one command.');
   for (const [name, weight] of mix) {
     if (!IMITATIONS.has(name))
       throw new UsageError(`Cannot imitate '${name}'. Possible commands: ${[...IMITATIONS.keys()].join(', ')}.`);

@@ -12,7 +12,7 @@ plain = redis.Redis(port=port, decode_responses=True)
 
 
 def next_value(read, old):
-    """Reads until the invalidation has come. The test ends a wait that is too long."""
+    """Reads until the invalidation has arrived. The calling test's timeout bounds the wait."""
     while (value := read()) == old:
         time.sleep(0.001)
     return value

@@ -69,7 +69,7 @@ test('a transaction that exceeds its memory limit gets an OOM error', async () =
   client.send(`MULTI\r\n${'PING\r\n'.repeat(330_000)}`);
   let reply = '+';
   for (let i = 0; i <= 330_000 && reply.startsWith('+'); i++) reply = String(await client.nextReply());
-  expect(reply).toMatch(/^-OOM there is no room for another queued command/);
+  expect(reply).toMatch(/^-OOM not enough memory to queue another command/);
 });
 
 test('a client that exceeds the tracking limit gets a message to flush its cache, and is tracked again', async () => {
@@ -144,7 +144,7 @@ test('the memory for users is limited, and deleting one frees capacity', async (
   const setUser = (name: string) => client.call('ACL', 'SETUSER', name, ...names(40, 10_000).map((key) => `~${key}`));
   let users = 0;
   while (users < 20 && (await setUser(`u${users}`)) === 'OK') users++;
-  expect(await setUser('last')).toEqual(new ReplyError('ERR There is no room for more users'));
+  expect(await setUser('last')).toEqual(new ReplyError('ERR The memory limit for ACL users has been reached'));
   await client.must('ACL', 'DELUSER', 'u0');
   expect(await setUser('last')).toBe('OK');
 });

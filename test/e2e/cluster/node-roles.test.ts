@@ -61,7 +61,7 @@ test('a master with one stuck worker is replaced', async () => {
   await cluster.configure('cluster-node-timeout', 2000);
   master.client.send(frame(['DEBUG', 'SLEEP', 600]));
   await cluster.until('the replica takes over', () => replica.isMaster());
-  await cluster.until('the report', () => master.server.log().includes('silent on the cluster bus'));
+  await cluster.until('the report', () => master.server.log().includes('sends nothing on the cluster bus'));
   await master.kill();
   await cluster.configure('cluster-node-timeout', 15_000);
   [master, replica] = [replica, master];

@@ -122,7 +122,7 @@ test('a new worker whose port is in use becomes a node only after the port is fr
   await setWorkers(3);
   expect(await masterPorts(main)).toEqual([server.port + 1, server.port + 2]);
   expect(await main.must('CLUSTER', 'INFO')).toContain('cluster_slots_ok:16384');
-  await waitUntil('the warning', () => server.log().includes('Worker 2 gets no port of its own'));
+  await waitUntil('the warning', () => server.log().includes('Cannot open the port of worker 2'));
   await new Promise((resolve) => other.close(resolve));
   await setWorkers(4);
   expect(await masterPorts(main)).toHaveLength(4);

@@ -81,7 +81,7 @@ describe('a link that drops all traffic', () => {
     expect(await write.reply).toBe('OK');
     expect(await reach(cluster, source)).toMatch(/^failed .*timeout/);
     held.pass();
-    expect(await reach(cluster, target)).toBe('failed The source has given up');
+    expect(await reach(cluster, target)).toBe('failed The source has aborted the migration');
     await expectOwner(source);
   });
 

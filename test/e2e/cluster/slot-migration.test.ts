@@ -299,7 +299,7 @@ describe('the source keeps its slots', () => {
     held.cutSource();
     expect(await reach(cluster, source)).toMatch(/^failed Connection lost to target/);
     held.pass();
-    expect(await held.reply()).toBe('-ERR The source has given up\r\n');
+    expect(await held.reply()).toBe('-ERR The source has aborted the migration\r\n');
     await expectOwner(source, slot, keys);
   });
 
@@ -374,7 +374,7 @@ describe('with a short node timeout', () => {
     await target.kill();
     saveClaim(slot, epoch);
     await cluster.configure('cluster-node-timeout', 1000);
-    expect(await reach(cluster, source)).toBe('failed The target has failed during the switch');
+    expect(await reach(cluster, source)).toBe('failed The target has failed during the ownership transfer');
     await target.restart();
     // A FAIL flag lasts two node timeouts, so each node keeps the short timeout until the flag is cleared.
     await cluster.until('no node is marked as failed', async () => {

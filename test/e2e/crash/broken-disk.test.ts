@@ -89,7 +89,7 @@ describeSkein('a disk that', () => {
       const { acknowledged, owed, client } = await writeUntilRefused(server);
       const off = await client.call('CONFIG', 'SET', 'appendonly', 'no');
       if (answer !== 'OK') {
-        expect((off as ReplyError).message).toContain('the journal cannot be written');
+        expect((off as ReplyError).message).toContain('the AOF cannot be written');
         expect(await client.call('SET', 'other', '1')).toBeInstanceOf(ReplyError);
         limitFiles(server, 'unlimited');
         await waitUntil(
@@ -215,7 +215,7 @@ describeSkein('a disk that', () => {
     const before = inode();
     await waitUntil('writes are taken again', async () => (await client.call('SET', 'later', '2')) === 'OK');
     // Another thread writes that log line.
-    await waitUntil('the log says so', () => server.log().includes('take writes again'));
+    await waitUntil('the log says so', () => server.log().includes('The AOF is writable again'));
     expect(inode()).not.toBe(before);
     await owed;
     await client.must('SET', 'last', '3');

@@ -63,11 +63,11 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
       for (const history of histories) {
         checkRecovered(history, contents[history.client], { shards: SHARDS, durable: NOTHING });
       }
-      expect(server.log()).toMatch(new RegExp(`shard-${i % SHARDS}/.*: cut from ${cut} to \\d+ bytes`));
+      expect(server.log()).toMatch(new RegExp(`shard-${i % SHARDS}/.*: truncated from ${cut} to \\d+ bytes`));
       // The file is repaired, so a second start gives no warning.
       await server.stop();
       const again = servers.add(await server.restart());
-      expect(again.log()).not.toMatch(/cut from/);
+      expect(again.log()).not.toMatch(/truncated from/);
       expect(await readBack(again, CLIENTS)).toEqual(contents);
       await again.remove();
     }

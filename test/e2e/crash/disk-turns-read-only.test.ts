@@ -67,7 +67,7 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     const off = await client.call('CONFIG', 'SET', 'appendonly', 'no');
     const then = await client.call('SET', 'other', '1');
     if (appendfsync === 'always') {
-      expect((off as ReplyError).message).toContain('the journal cannot be written');
+      expect((off as ReplyError).message).toContain('the AOF cannot be written');
       expect(then).toBeInstanceOf(ReplyError);
     } else expect([off, then]).toEqual(['OK', 'OK']);
     expect(server.log()).toMatch(/cannot be written: (read-only file system|i\/o error|structure needs cleaning)/i);

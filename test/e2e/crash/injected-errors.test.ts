@@ -102,7 +102,7 @@ describeSkein('a disk that fails', () => {
       await end();
       await waitUntil('writes are taken again', async () => (await other.call('SET', 'k101', '1')) === 'OK');
       expect(String(await other.call('INFO', 'persistence'))).toMatch(/aof_last_write_status:ok/);
-      const tells = /cannot be written.*Writes are refused[\s\S]*take writes again/;
+      const tells = /cannot be written.*Writes are refused[\s\S]*The AOF is writable again/;
       await waitUntil('both in the log', () => tells.test(server.log()));
       await server.kill();
       await expectKeys(servers.add(await server.restart()), 102);
@@ -117,7 +117,7 @@ describeSkein('a disk that fails', () => {
       expect(await client.call('GET', 'k0')).toBe('1');
       await end();
       await waitUntil('writes are taken again', async () => (await client.call('SET', 'k1', '1')) === 'OK');
-      await waitUntil('that is in the log', () => server.log().includes('take writes again'));
+      await waitUntil('that is in the log', () => server.log().includes('The AOF is writable again'));
       await server.kill();
       await expectKeys(servers.add(await server.restart()), 2);
     });

@@ -1,6 +1,7 @@
 /**
  * Tests the replies that clients get while the disk fails, under every fsync policy. Every read gets a reply, the write
  * that hits the failure gets a prompt and accurate reply, and later writes get MISCONF. No client hangs.
+ * See "If the disk fails" in docs/guide/server.md.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -49,7 +49,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
   test('shows a restricted user the permitted data and explains missing permissions', async () => {
     const page = await tests.open(address);
     await signIn(page, 'reader', 'readonly');
-    await page.getByText('This user may not see the figures of the server.').waitFor();
+    await page.getByText('This user is not allowed to view server statistics.').waitFor();
     await page.getByRole('link', { name: 'Clients' }).click();
     await page.getByText("User reader has no permissions to run the 'client|list' command").waitFor();
     await page.getByRole('link', { name: 'Hot spots' }).click();
@@ -58,7 +58,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('link', { name: 'public:a' }).click();
     await page.getByText('shown').waitFor();
     await page.getByRole('link', { name: 'private:a' }).click();
-    await page.getByText('This user has no right to do this.').waitFor();
+    await page.getByText('This user does not have permission to do this.').waitFor();
     await page.getByRole('link', { name: 'public:a' }).click();
     await page.getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
@@ -70,9 +70,9 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await signIn(page, 'default', 'secret');
     await page.getByRole('region', { name: 'Shards' }).waitFor();
     await server.kill();
-    await page.getByText('The server does not answer. Trying again').waitFor();
+    await page.getByText('The server is not responding. Trying again').waitFor();
     server = await server.restart();
-    await page.getByText('The server does not answer. Trying again').waitFor({ state: 'detached' });
+    await page.getByText('The server is not responding. Trying again').waitFor({ state: 'detached' });
     const client = await server.connect();
     await client.must('AUTH', 'secret');
     await waitUntil('a command of the new process', async () => {

@@ -49,13 +49,13 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     await client.must('CONFIG', 'SET', 'shard-appendfsync', '');
     // On a busy machine the card can say "slow disk" for a while.
     await waitUntil('the state of the journal', async () =>
-      /Journal on/.test((await page.getByRole('region', { name: 'Persistence' }).textContent()) ?? ''),
+      /AOF on/.test((await page.getByRole('region', { name: 'Persistence' }).textContent()) ?? ''),
     );
   });
 
   test('shows where the memory is, and when the container is full', async () => {
     const page = await open('overview');
-    const card = page.getByRole('region', { name: 'Memory of the process' });
+    const card = page.getByRole('region', { name: 'Process memory' });
     await card.getByText('Blocks moved').waitFor();
     expect(await card.textContent()).toMatch(/Resident [\d.]+ [MG]B.*Runtime[\d.]+ [MG]B/);
     // Fakes the INFO of a server in a container by appending fields. If a field name occurs twice, the page uses the
@@ -122,7 +122,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     const values = { Name: 'shop:orders', 'Seconds to live': '5000', Field: 'f', Value: 'v' };
     for (const [name, value] of Object.entries(values)) await dialog.getByRole('textbox', { name }).fill(value);
     await dialog.getByRole('button', { name: 'Add' }).click();
-    await dialog.getByText('exists already').waitFor();
+    await dialog.getByText('already exists').waitFor();
     await dialog.getByRole('textbox', { name: 'Name' }).fill('shop:new');
     await dialog.getByRole('button', { name: 'Add' }).click();
     await page.getByRole('button', { name: 'shop: 2' }).waitFor();

@@ -199,7 +199,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
   test('a new key does not change one that somebody creates at the last moment', async () => {
     const page = await tests.open(address);
     await interfere(page, 'mine', ['RPUSH', 'k', 'theirs']);
-    await (await addKey(page, 'list', 'k', '5000', 'mine')).getByText('exists already').waitFor();
+    await (await addKey(page, 'list', 'k', '5000', 'mine')).getByText('already exists').waitFor();
     expect(String(await client.must('LRANGE', 'k', 0, -1))).toBe('theirs');
     expect(await client.must('TTL', 'k')).toBe(-1);
   });

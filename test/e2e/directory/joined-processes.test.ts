@@ -91,7 +91,7 @@ describe('a process that joins', () => {
       'SKEIN_SERVER_CLOSED',
       'word',
     ]);
-    expect(() => db.get('n')).toThrow('has ended');
+    expect(() => db.get('n')).toThrow('is closed');
   });
 
   test('writes after its records were flushed, and deletes when the memory is full', async () => {
@@ -282,7 +282,7 @@ describe('a blocked owner', () => {
 
   test('gives a timeout with advice, and the advice works', async () => {
     const [dir, other] = [newDirectory(), newDirectory()];
-    expect(await runScript(await Opener.open({ dir }), dir, 100)).toMatch(/not answered for 100 ms.*ownThread/);
+    expect(await runScript(await Opener.open({ dir }), dir, 100)).toMatch(/not responded for 100 ms.*ownThread/);
     expect(await runScript(await Opener.open({ dir: other, ownThread: true }), other, PATIENT.ownerTimeout)).toBe(
       '1\n',
     );
@@ -356,7 +356,7 @@ describe('who may open', () => {
     for (const line of [null, 7, { kind: 'db' }, { kind: 'client', token: '' }, 'x'.repeat(2 ** 21)])
       expect(await answerTo(line)).toBe('');
     const request = { kind: 'join', protocol: 1 };
-    expect(await answerTo(request, { kind: 'proved', thread: '', settings: [] })).toContain('may write the directory');
+    expect(await answerTo(request, { kind: 'proved', thread: '', settings: [] })).toContain('requires write access');
     expect(await answerTo({ ...request, protocol: 0 })).toContain('version');
     expect(db.get('k')).toBe(null);
   });
@@ -376,6 +376,6 @@ describe('who may open', () => {
       'createServer({ ownThread: true }).then((one) => one.close()).then(() => process.setuid(65534))',
     );
     const opening = stranger.open({ dir, ...PATIENT });
-    await (joins ? opening : expect(opening).rejects.toThrow('this user may not connect'));
+    await (joins ? opening : expect(opening).rejects.toThrow('no permission to connect'));
   });
 });

@@ -120,7 +120,7 @@ test('a replica does not put the snapshot of its master over that of another ser
   const master = await servers.start(inside(newDirectory(), {}));
   const options = { replicaof: ['127.0.0.1', master.port], 'repl-diskless-load': 'disabled' };
   const replica = await servers.start(inside(directory, options));
-  await waitUntil('the refusal', () => /cannot be kept: .* in use by another server/.test(replica.log()));
+  await waitUntil('the refusal', () => /cannot be saved: .* in use by another server/.test(replica.log()));
   expect(readdirSync(owner.directory)).not.toContain('dump.rdb');
 });
 

@@ -132,6 +132,6 @@ test.each([false, true])(
     const last = thread.run((db) => db.async.incr('count'));
     await waitUntil('the thread waits for its write', () => master.db.get('count') === '103');
     await server.close();
-    await expect(last).rejects.toThrow(/the server has ended/i);
+    await expect(last).rejects.toThrow(/the server is closed/i);
   },
 );

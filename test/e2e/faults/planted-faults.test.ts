@@ -64,12 +64,12 @@ const RUN_WITHOUT_LATCH: Plant[] = [
     text: 'this.lastReplyAt = start;',
     replacement: `this.lastReplyAt = start; if (i === from) ${RELEASE_OF_RUN}`,
   },
-  { file: RUNS, text: '!this.latches[args.keyShard].isSought() &&', replacement: '' },
+  { file: RUNS, text: '!this.latches[args.keyShard].isContended() &&', replacement: '' },
 ];
 /** A writer does not wait for readers that hold the latch in shared mode. */
 const SHARERS_IGNORED: Plant[] = [
   SLOW_LOOKUP,
-  { file: LATCH, text: 'wasShared && !this.outlastSharers()', replacement: 'false' },
+  { file: LATCH, text: 'wasShared && !this.waitForSharers()', replacement: 'false' },
 ];
 /** The owner delays forwarded commands but keeps their order. */
 const SLOW_OWNER: Plant = {

@@ -53,7 +53,7 @@ describeWith([CHROMIUM, PROMTOOL], 'broken states', () => {
     expect(reasonsIn(broken)).toEqual(['replica-not-synced']);
     const link = await (await master.next()).fullSync(snapshotOf({}));
     await expectAlert('SkeinReplicaNotSynced', before, broken, await untilHealth(page, null));
-    await page.getByText('heard its master').waitFor();
+    await page.getByText('last contact').waitFor();
     link.send([['ARSET', 'array', 0, 'x']]);
     master.close();
     await page.getByText(/Not ready replica-stopped .*ARSET/).waitFor();

@@ -38,7 +38,7 @@ test('a striped data set opens without cluster mode, but not with cluster-ports'
   expect(formatOf(server)).toBe('skein-data 2');
   await server.stop();
   await expect(server.restart({ options: { ...ALONE, 'cluster-ports': 'yes' } })).rejects.toThrow(
-    'made in cluster mode',
+    'created in cluster mode',
   );
 });
 

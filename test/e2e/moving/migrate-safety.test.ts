@@ -119,7 +119,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     // Inject a write during the handover, which is the only phase that sends EXISTS.
     const port = await relayTo(redis, 'EXISTS', () => atRedis.must('INCR', 'a'));
     const disturbed = await moveIn(asUser('cloud', port), '--hand-over', '--no-pause');
-    expect([disturbed.code, disturbed.text]).toEqual([1, expect.stringContaining('The source has taken writes')]);
+    expect([disturbed.code, disturbed.text]).toEqual([1, expect.stringContaining('The source accepted writes')]);
     const { code, text } = await moveIn(asUser('cloud'), '--hand-over', '--no-pause', '--replace');
     expect(code, text).toBe(0);
     expect(await atOwn.must('DBSIZE')).toBe(await atRedis.must('DBSIZE'));
@@ -154,7 +154,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
       'scan',
       '--hand-over',
     );
-    expect([code, text]).toEqual([1, expect.stringMatching(/The target (evicts keys|differs)/)]);
+    expect([code, text]).toEqual([1, expect.stringMatching(/The target (is evicting keys|differs)/)]);
     expect(await atOwn.must('INCR', 'goes on')).toBe(1);
   });
 

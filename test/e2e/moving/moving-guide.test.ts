@@ -97,7 +97,7 @@ describeWith(PEER_PROGRAMS, 'docs/guide/moving.md', () => {
     ]);
     const urls = { REDIS: urlOf(redis), SKEIN: urlOf(own) };
     await fillForMove(redis, 100, true);
-    expect(await follow('Look first', urls)).toContain('Nothing stands in the way');
+    expect(await follow('Look first', urls)).toContain('No obstacles found');
     expect(await ask(own, 'DBSIZE')).toBe(0);
     expect(await follow('Copy and compare', urls)).toContain('All are equal');
     await ask(redis, 'XNACK', 'stream', 'group', 'FAIL', 'IDS', 1, '3-0');

@@ -117,7 +117,7 @@ test('the export of a Raft member names its indexes and users, and the check cou
     text: expect.stringContaining('Not moved\n  search index "shoes"\n  user "app"\n'),
   });
   expect((await skein('check', '--replay', member.directory)).text).toContain(
-    'beside the keys: 1 function library, 1 search index, 1 user\n',
+    'besides the keys: 1 function library, 1 search index, 1 user\n',
   );
 });
 

@@ -86,7 +86,7 @@ describeWith([REDIS_8.command.program], 'a move from a server of an unknown RDB 
   ])('copies %s with ordinary commands', async (_, encode) => {
     await fillForMove(redis, 200, true);
     const checked = await migrate(encode, '--check');
-    expect(checked.text).toMatch(/scan, because a replica could not read the encoding of .*Nothing stands in the way/s);
+    expect(checked.text).toMatch(/scan, because a replica could not read the encoding of .*No obstacles found/s);
     expect(await migrate(encode, '--hand-over')).toMatchObject({ code: 0 });
     await atRedis.must('CLIENT', 'UNPAUSE');
     expect(await stateOf(own, true)).toEqual(await stateOf(redis, true));
@@ -111,7 +111,7 @@ describeWith([REDIS_8.command.program], 'a move from a server of an unknown RDB 
     const { code, text } = await migrate((body) => (body[0] === 20 ? joined('22 00') : UNKNOWN_FORM), '--check');
     await atOwn.must('CONFIG', 'SET', 'rdb-version-check', 'relaxed');
     expect(code).toBe(1);
-    expect(text).toContain('"vectors" in database 0 (vectorset: values of form 60 are not known)');
+    expect(text).toContain('"vectors" in database 0 (vectorset: values of RDB type 60 are not known)');
     expect(text).toMatch(
       /of 2 keys: "(timed|produced)" in database 0, "(timed|produced)" in database 0. --accept-losses/,
     );
@@ -123,7 +123,7 @@ describeWith([REDIS_8.command.program], 'a move from a server of an unknown RDB 
     const refused = await migrate((body) => body, '--method', 'replica', '--hand-over');
     expect(refused).toEqual({ code: 1, text: expect.stringContaining('the opcode 240 is not known') });
     const moved = await migrate((body) => body, '--hand-over');
-    expect(moved).toEqual({ code: 0, text: expect.stringMatching(/opcode 240.*Going on with the method scan/s) });
+    expect(moved).toEqual({ code: 0, text: expect.stringMatching(/opcode 240.*Falling back to the scan method/s) });
     expect(
       await atOwn.pipeline([
         ['GET', 'a'],

@@ -1,7 +1,7 @@
 /**
  * A leader that is deposed while it is running neither exposes nor keeps uncommitted data.
  *
- *   npm run test:long -- raft-deposals        also with planted faults, each of which the run must find
+ *   npm run test:long -- raft-deposals        also with planted faults, each of which the run must detect
  */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';

@@ -43,7 +43,7 @@ test('peers found one group, replace a wiped first member, and announce the addr
     );
   };
   await Promise.all([start(0), start(1)]);
-  await group.until('the wait', () => nodes[0].log().includes('a new group needs all peers'));
+  await group.until('the wait', () => nodes[0].log().includes('a new group requires all peers'));
   expect((await fetch(`http://127.0.0.1:${httpPort}/healthz`)).status).toBe(200);
   expect(await (await fetch(`http://127.0.0.1:${httpPort}/readyz`)).text()).toContain('raft-no-group');
   await start(2);

@@ -73,7 +73,7 @@ test('a join needs the password and matching settings, and can be retried after 
   const stranger = { 'raft-join': `127.0.0.1:${founder.port}`, 'raft-port': await freePort() };
   const member = { ...stranger, masteruser: 'member', masterauth: 'word' };
   expect(await refusal(stranger)).toMatch(/NOPERM.*masterauth/);
-  expect(await refusal({ ...member, shards: 3 })).toContain('made with shards 2');
+  expect(await refusal({ ...member, shards: 3 })).toContain('created with shards 2');
   expect(await refusal({ ...member, 'raft-port': raftPort })).toContain('--raft-port');
   expect(await raftInfo(founder)).toMatchObject({ raft_learners: '0' });
   const place = { directory: newDirectory(), port: await freePort() };

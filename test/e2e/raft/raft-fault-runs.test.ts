@@ -2,7 +2,7 @@
  * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must detect. A slow machine only
  * makes a run longer, because a run needs a number of operations, not a rate.
  *
- *   npm run raft:plants        all planted faults
+ *   npm run test:long -- raft-plants        all planted faults
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { PLANTED_CODE_CACHE, type Plant } from '../../support/planted-server.ts';

@@ -27,7 +27,7 @@ test('a waiting peer answers probes over HTTPS, TLS and its Unix socket', async 
     'raft-peers': '127.0.0.1,127.0.0.1:1',
   };
   const node = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions }));
-  await waitUntil('the wait', () => node.log().includes('a new group needs all peers (127.0.0.1:1:'));
+  await waitUntil('the wait', () => node.log().includes('a new group requires all peers (127.0.0.1:1:'));
   const request = get({ host: '127.0.0.1', port: httpPort, path: '/healthz', rejectUnauthorized: false });
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   expect(response.resume().statusCode).toBe(200);

@@ -160,7 +160,7 @@ test('a snapshot that cannot be loaded stops the replica, and each further attem
   link.socket.destroy();
   (await group.master.next()).sendSnapshot(UNLOADABLE);
   await stopped(client);
-  expect(await applyError(client)).toMatch(/snapshot of the master cannot be loaded.*form 6 are not known/);
+  expect(await applyError(client)).toMatch(/snapshot of the master cannot be loaded.*RDB type 6 are not known/);
 
   // An interrupted transfer also increases the backoff, because the master had to create a snapshot for it.
   link = await group.master.next();

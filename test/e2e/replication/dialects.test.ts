@@ -108,8 +108,8 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
       return String(await redis.client.call('HPEXPIRETIME', 'h', 'FIELDS', 1, 'f')) === '-1';
     });
     await runLines(skein, 'SET marker 1', `WAIT 2 ${TIMEOUT_MS}`);
-    await logs(skein, 'knows the dialect redis-8, but gets only the data that redis-7 has');
-    await logs(skein, 'A peer did not get expiry times of hash fields');
+    await logs(skein, 'supports the dialect redis-8, but receives only the data that redis-7 can represent');
+    await logs(skein, 'Hash field expiry times, stream producer ids or nacked entries were omitted');
     await runLines(skein, 'CONFIG RESETSTAT', 'HPERSIST h FIELDS 1 f');
     await infoBecomes(skein.client, 'dialect_omissions', 1);
   });

@@ -34,7 +34,7 @@ const withoutChecksum = (payload: Buffer): Buffer => payload.fill(0, payload.len
 test('RESTORE judges a payload of a newer version by its content, unless rdb-version-check is strict', async () => {
   const restore = async (payload: Buffer) => textOf(await client.call('RESTORE', 'r', 0, payload, 'REPLACE'));
   for (const version of [15, 17, 82]) expect(await restore(sealedAs(version, STRING))).toBe('OK');
-  expect(await restore(sealedAs(17, joined('28 00')))).toMatch(/RDB version 17: values of form 40 .*moving.md/);
+  expect(await restore(sealedAs(17, joined('28 00')))).toMatch(/RDB version 17: values of RDB type 40 .*moving.md/);
   expect(await restore(sealedAs(17, STRING).fill(1, 5))).toContain('checksum are wrong');
   await client.must('CONFIG', 'SET', 'rdb-version-check', 'strict');
   expect(await restore(sealedAs(15, STRING))).toContain('version or checksum are wrong');

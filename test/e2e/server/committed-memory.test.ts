@@ -230,7 +230,7 @@ describeWith(['prlimit'], 'under a limit', () => {
     const client = await server.connect();
     await client.must('SET', 'k', 'v');
     allowMore(server, 40 * MIB);
-    expect(errorOf(await client.call('CONFIG', 'SET', 'appendonly', 'yes'))).toMatch(/no memory for the journal/);
+    expect(errorOf(await client.call('CONFIG', 'SET', 'appendonly', 'yes'))).toMatch(/no memory for the AOF writer thread/);
     expect(await infoNumber(client, 'aof_enabled')).toBe(0);
     allowMore(server, Infinity);
     await client.must('CONFIG', 'SET', 'appendonly', 'yes');
@@ -248,7 +248,7 @@ describeWith(['prlimit'], 'under a limit', () => {
     // Modify all keys in one transaction, because writes can wait for the snapshot only between operations.
     const changeAll = [['MULTI'], ...stored.map((n) => ['SETRANGE', n, 0, 'x']), ['EXEC']];
     expect(await rewrite(client, async () => void (await client.pipeline(changeAll)))).toBe('err');
-    expect(server.log()).toContain('Out of memory for the old bytes');
+    expect(server.log()).toContain('Out of memory for copy-on-write data');
     expect(await rewrite(client)).toBe('ok');
   });
 });

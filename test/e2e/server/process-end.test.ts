@@ -144,7 +144,7 @@ describeSkein('with a disk that rejects writes', () => {
     test('DEBUG RELOAD is rejected, and unwritten data stays in memory', async () => {
       const { server } = await brokenServer();
       const asker = await server.connect();
-      expect(await asker.call('DEBUG', 'RELOAD')).toEqual(new ReplyError('ERR the journal cannot be written'));
+      expect(await asker.call('DEBUG', 'RELOAD')).toEqual(new ReplyError('ERR the AOF cannot be written'));
       execFileSync('prlimit', ['--pid', String(server.pid), '--fsize=unlimited:unlimited']);
       await waitUntil('writes are taken again', async () => (await asker.call('SET', 'later', '1')) === 'OK');
       expect(await asker.call('STRLEN', 'big')).toBe(50_000);

@@ -35,9 +35,9 @@ describe('CLIENT ONCE', () => {
     ['CLIENT ONCE s 5; DECR k', 'SEQCONFLICT'],
     ['CLIENT ONCE t 2; INCR k', 'NOSESSION'],
     ['HELLO 3; CLIENT ONCE s 5; INCR k', 'NOREPLY'],
-    ['CLIENT ONCE s 0; INCR k', 'ERR The request has not run'],
-    ['CLIENT ONCE s; INCR k', 'ERR The request has not run'],
-    ['MULTI; CLIENT ONCE s x; INCR k; EXEC', 'ERR The request has not run'],
+    ['CLIENT ONCE s 0; INCR k', 'ERR The request was not executed'],
+    ['CLIENT ONCE s; INCR k', 'ERR The request was not executed'],
+    ['MULTI; CLIENT ONCE s x; INCR k; EXEC', 'ERR The request was not executed'],
     ['CLIENT ONCE s 6; PUBLISH c m', 'ERR CLIENT ONCE must'],
     ['CLIENT ONCE s 6; GET k', 'ERR CLIENT ONCE must'],
   ])('%s is rejected', (line, error) => {

@@ -126,7 +126,7 @@ test('users have separate sessions, and neither sessions nor snapshots bypass AC
   expect(await line(admin, `${asksSecret}; ${asksSecret}`)).toMatchObject(failure('NOREPLY'));
   await line(admin, 'ACL SETUSER u -client|once');
   expect(await line(user, 'CLIENT SNAPSHOT OFF; CLIENT ONCE s 2; INCR u:k')).toMatchObject(
-    failure('ERR The request has not run'),
+    failure('ERR The request was not executed'),
   );
 });
 

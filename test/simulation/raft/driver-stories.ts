@@ -349,7 +349,7 @@ export const STORIES = {
     assert.equal(group.region(successor).status.isGroupFull, false);
     assert.match(
       group.order(1, (region, done) => region.takeOver(done)),
-      /did not hand over/,
+      /did not transfer leadership/,
     );
   },
 

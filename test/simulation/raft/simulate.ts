@@ -1,6 +1,6 @@
 /**
- * Runs seeds until one fails: `npm run test:long -- raft-simulate` with models of store and data,
- * `npm run test:long -- raft-simulate-real` with the product's.
+ * Runs seeds until one fails: `npm run test:long -- raft-simulate` uses models of the store and the data,
+ * `npm run test:long -- raft-simulate-real` uses the production code.
  *
  *   RAFT_SEED      the first seed (random)
  *   RAFT_SEEDS     how many (no limit)

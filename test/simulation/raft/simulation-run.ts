@@ -54,7 +54,7 @@ export function runSeed(seed: number, parts: NodeDeps, coverage: Coverage, trace
   coverage.snapshots += group.countNotes('saved a snapshot');
   coverage.installs += group.countNotes('installed');
   coverage.repairs += group.countNotes('the data is repaired');
-  coverage.splits += group.countNotes('gave the shards');
+  coverage.splits += group.countNotes('split off shards');
 }
 
 /** Checks that a bare majority can serve writes, and then that all nodes converge to the same data. */

@@ -43,7 +43,7 @@ describe('the command table', () => {
   it('rejects more commands than the stats have capacity for', () => {
     const specs = (rows: number) => Array.from({ length: rows }, (_, i) => spec(`c${i}`));
     expect(new CommandTable(specs(COMMAND_CAPACITY)).byId.length).toBe(COMMAND_CAPACITY);
-    expect(() => new CommandTable(specs(COMMAND_CAPACITY + 1))).toThrow('room for');
+    expect(() => new CommandTable(specs(COMMAND_CAPACITY + 1))).toThrow('exceed the capacity of');
   });
 
   it('finds every command and subcommand in any case', () => {
@@ -83,7 +83,7 @@ describe('the command table', () => {
   });
 
   it('rejects duplicate command names and unknown ACL categories', () => {
-    expect(() => new CommandTable([spec('a'), spec('a')])).toThrow('two commands are called a');
+    expect(() => new CommandTable([spec('a'), spec('a')])).toThrow('two commands are named a');
     expect(() => new CommandTable([spec('long-name'), spec('long-name')])).toThrow('two commands');
     expect(() => new Command(spec('a', { acl: ['nosuch'] }), 0, null)).toThrow('no ACL category nosuch');
   });

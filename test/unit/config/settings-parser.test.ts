@@ -54,11 +54,11 @@ describe('passwords in files', () => {
   test.each([
     [[], {}, 'none'],
     [[], { '/p': '\n' }, 'the file is empty'],
-    [[], { '/p': 'a\nb\n' }, 'the file has more than one line'],
-    [['--requirepass', 'b'], { '/p': 'a' }, 'requirepass is set, too'],
+    [[], { '/p': 'a\nb\n' }, 'the file contains more than one line'],
+    [['--requirepass', 'b'], { '/p': 'a' }, 'requirepass is also set'],
   ])('the start ends with %j and %j', (args, files, reason) => {
     expect(refusal([...args, '--requirepass-file', '/p'], files)).toBe(
-      `'requirepass-file /p' cannot be obeyed: ${reason}`,
+      `'requirepass-file /p' cannot be applied: ${reason}`,
     );
   });
 });
@@ -219,7 +219,7 @@ describe('loadSettings', () => {
     ['aof-timestamp-enabled yes', 'times'],
   ])('%s fails startup with a one-line error that names the file and line', (line, missing) => {
     const errorText = refusal(['/a'], { '/a': `port 1\n\n${line}\nhz 10` });
-    expect(errorText).toMatch(/^\/a, line 3: '[a-z-]+' cannot be obeyed: this version has no [^\n]+$/);
+    expect(errorText).toMatch(/^\/a, line 3: '[a-z-]+' cannot be applied: this version has no [^\n]+$/);
     expect(errorText).toContain(missing);
     expect(errorText).not.toContain('secret');
   });

@@ -74,7 +74,7 @@ describe('createServer', () => {
   test.each<[ServerOptions, string]>([
     [{ nonsense: 1 } as ServerOptions, 'There is no setting nonsense'],
     [{ maxmemory: 'much' }, 'Setting maxmemory: argument must be a memory value'],
-    [{ appendonly: true }, 'need the setting dir'],
+    [{ appendonly: true }, 'require the setting dir'],
     ['./data' as never, 'must be an object'],
     [{ dir: new URL('file:///data') as never }, 'The option dir must be a string'],
     [{ dir: null as never }, 'The option dir must be a string'],
@@ -154,7 +154,7 @@ describe('stopping a server', () => {
   });
 
   test.each([
-    ['SEGFAULT', 'ended by SIGSEGV'],
+    ['SEGFAULT', 'terminated by SIGSEGV'],
     ['PANIC', 'DEBUG PANIC'],
   ])('DEBUG %s stops only this server, and `closed` rejects with the cause', async (kind, cause) => {
     const server = await start({ 'enable-debug-command': 'yes' });
@@ -334,7 +334,7 @@ describe('with ownThread', () => {
     expect(spawnSync(process.execPath, ['-e', program], { timeout: TIMEOUT_MS })).toMatchObject({ status: 0 });
     await server.close();
     await server.closed;
-    await expect(server.flush()).rejects.toThrow('The server has ended');
+    await expect(server.flush()).rejects.toThrow('The server is closed');
   });
 
   test('a crash or an invalid setting rejects the promise and leaves the host running', async () => {

@@ -49,7 +49,7 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
     expect(changes).toEqual([1, -1]);
     expect([ssl.handshake(), ssl.read(plain, 0), ssl.encrypt(plain, 0, 1, plain, 0)]).toEqual([-2, -2, -2]);
     expect([ssl.feed(plain, 0, 9), ssl.takeOutput(), ssl.certificate()]).toEqual([0, null, null]);
-    expect(() => ssl.handOver()).toThrow('after its end');
+    expect(() => ssl.handOver()).toThrow('already closed');
   });
 
   test('an SSL that is handed over has one new owner, also if its message is copied', () => {

@@ -108,7 +108,7 @@ test.each([
   ['*x\r\n', 'a length is not valid'],
   ['*\r\n', 'a length is not valid'],
   ['$1e3\r\n', 'a length is not valid'],
-  ['$1\r\nab\r\n', 'a string is longer than it says'],
+  ['$1\r\nab\r\n', 'a string is longer than its declared length'],
   ['+OK\n', 'a line does not end with CR LF'],
   ['$9999999999\r\n', 'a reply is larger than'],
 ])('%j is rejected', (text, reason) => {

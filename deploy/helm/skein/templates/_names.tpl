@@ -1,4 +1,4 @@
-{{/* The name leaves room for the suffixes that Kubernetes adds to those of a StatefulSet. */}}
+{{/* The name is kept short enough for the suffixes that Kubernetes appends to a StatefulSet's name. */}}
 {{- define "skein.name" -}}
 {{ ternary .Release.Name (printf "%s-skein" .Release.Name) (contains "skein" .Release.Name) | trunc 52 | trimSuffix "-" }}
 {{- end }}

@@ -9,7 +9,7 @@ spec:
     - {name: redis, port: 6379, targetPort: redis}
     - {name: http, port: 8079, targetPort: http}
 ---
-# This one gives each pod a name, also while it is not ready.
+# This headless Service gives each pod a DNS name, even while the pod is not ready.
 apiVersion: v1
 kind: Service
 metadata:

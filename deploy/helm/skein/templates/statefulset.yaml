@@ -51,7 +51,7 @@ spec:
           ports:
             - {name: redis, containerPort: 6379}
             - {name: http, containerPort: 8079}
-          # /healthz also answers while the data loads, and never depends on other servers.
+          # /healthz responds even while the data is loading, and never depends on other servers.
           startupProbe:
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 2

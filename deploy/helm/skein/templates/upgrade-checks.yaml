@@ -1,9 +1,9 @@
 {{- /*
-Refuses an upgrade that would harm the running release, and makes no object. `helm upgrade --set …` forgets all earlier values, so the new
-configuration is compared with the one in the cluster. `helm template` sees no cluster, and checks nothing.
+Rejects an upgrade that would harm the running release. Renders no resources. `helm upgrade --set …` discards all earlier values, so the new
+configuration is compared with the one in the cluster. `helm template` has no access to the cluster, so it checks nothing.
 */}}
 
-{{- /* Returns the value of the last line of a configuration that has the setting, or nothing. Takes a list of both. */}}
+{{- /* Takes a list of a configuration text and a setting name. Returns the setting's last value, or an empty string if it is not set. */}}
 {{- define "skein.setting" -}}
 {{- $lines := regexFindAll (printf "(?mi)^ *%s +.*$" (index . 1)) (index . 0) -1 }}
 {{- if $lines }}{{ regexReplaceAll "^ *\\S+ +" (last $lines) "" | trim }}{{ end }}
@@ -41,7 +41,7 @@ configuration is compared with the one in the cluster. `helm template` sees no c
   {{- if lt $ready $members }}
     {{- $risks = append $risks (printf "Only %d of %d members are ready, so the restart of another one may cost the majority." $ready $members) }}
   {{- end }}
-  {{- /* The confirmation names the revision, so that a later upgrade which reuses it is checked again. */}}
+  {{- /* The confirmation is tied to the revision number, so that a later upgrade which reuses it is checked again. */}}
   {{- if and $risks (ne (int .Values.confirmRevision) .Release.Revision) }}
     {{- fail (printf "%s To upgrade all the same, add --set confirmRevision=%d" (join " " $risks) .Release.Revision) }}
   {{- end }}

@@ -49,7 +49,7 @@ export class ActiveTransaction {
     if (request.frames > 1 || request.command?.spec.group === 'transactions')
       throw skeinError(
         'SKEIN_INVALID_STATE',
-        'multi() and watch() cannot run in transaction(), which is atomic already',
+        'multi() and watch() cannot run in transaction(), which is already atomic',
       );
     return this.runRequest!(request);
   }

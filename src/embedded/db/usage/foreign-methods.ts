@@ -16,8 +16,8 @@ const EQUIVALENTS = new Map([
   ['pipeline', 'db.multi()'],
   ['select', 'const other = db.withDatabase(1), which leaves db unchanged'],
   ['execaspipeline', 'exec()'],
-  ['sendcommand', 'db.call(name, ...words)'],
-  ['callbuffer', 'db.buffers.call(name, ...words)'],
+  ['sendcommand', 'db.call(name, ...args)'],
+  ['callbuffer', 'db.buffers.call(name, ...args)'],
   ['definecommand', 'db.eval(script, keys, args)'],
   ['duplicate', 'the same db, which also serves blocking commands and subscriptions'],
   ['quit', 'server.close()'],
@@ -83,5 +83,5 @@ function equivalentOf(name: string, signatures: readonly Signature[]): string | 
 function commandEquivalent(lower: string): string | undefined {
   const command = COMMANDS.byId.find(({ fullName }) => fullName.replace('|', '') === lower);
   if (command === undefined || (!command.isContainer && needsConnection(command))) return undefined;
-  return `db.call('${command.fullName.toUpperCase().replace('|', "', '")}', ...words)`;
+  return `db.call('${command.fullName.toUpperCase().replace('|', "', '")}', ...args)`;
 }

@@ -48,5 +48,5 @@ function exactly(this: unknown, _: string, value: unknown): unknown {
 }
 
 function refuse(what: string): never {
-  throw skeinError('SKEIN_INVALID_ARGUMENT', `JSON cannot express ${what}`);
+  throw skeinError('SKEIN_INVALID_ARGUMENT', `JSON cannot represent ${what}`);
 }

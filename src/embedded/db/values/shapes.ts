@@ -51,7 +51,7 @@ export function allExact(reply: unknown[]): unknown {
 
 function tooLarge(result: unknown): Error {
   const remedy = 'Pass the increment as a BigInt, or use call()';
-  const text = `The command has run, but a number cannot hold its result ${result}. ${remedy}`;
+  const text = `The command was executed, but its result ${result} is not a safe integer. ${remedy}`;
   return Object.assign(skeinError('SKEIN_OUT_OF_RANGE', text), { result });
 }
 

@@ -61,7 +61,7 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
-    if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
+    if (this.missingArgs !== 0) throw new Error(`the previous record lacks ${this.missingArgs} arguments`);
     this.ctx = ctx;
     this.ks = ks;
     this.db = db;

@@ -97,7 +97,7 @@ export class Records {
     for (const sink of this.sinks) {
       if (!sink.wants(shard)) continue;
       if (ctx.heldCount !== 1 || ctx.servesWaiter)
-        throw new Error(`${command.fullName} changed something without naming its effects`);
+        throw new Error(`${command.fullName} changed data without naming its effects`);
       sink.takeCommand(ctx, command);
     }
   }

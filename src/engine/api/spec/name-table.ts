@@ -37,7 +37,7 @@ export class NameTable<Command extends { readonly spec: { readonly name: string 
   /** Adds a command under the name `text`, which must be in lower case. */
   private add(command: Command, text: string): void {
     const name = Buffer.from(text, 'latin1');
-    if (this.find(name, 0, name.length) !== null) throw new Error(`two commands are called ${text}`);
+    if (this.find(name, 0, name.length) !== null) throw new Error(`two commands are named ${text}`);
     if (name.length <= QUICK_BYTES && ONLY_LETTERS.test(text)) {
       const low = foldedWord(name, 0, Math.min(name.length, 4));
       const high = foldedWord(name, 4, name.length);

@@ -8,11 +8,11 @@
  * instance per thread.
  *
  * Invariant 1: no latch is held until latchCollected returns DONE. After BUSY or GATE the caller collects the shards
- * again (rule "wait without latches", rule "decide under the latch").
+ *              again (rule "wait without latches", rule "decide under the latch").
  * Invariant 2: nested commands use only latched shards. They all see the same time (rule "time per shard"), and never
- * wait (rule "scripts can be undone").
+ *              wait (rule "scripts can be undone").
  * Invariant 3: the records of nested commands stay staged until `end`, which publishes them for all shards together
- * (rule "closed records").
+ *              (rule "closed records").
  */
 
 import type { Args } from '../../../resp/args.ts';

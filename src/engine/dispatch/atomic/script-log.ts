@@ -34,7 +34,7 @@ export class ScriptLog {
     else if (this.lines === MAX_LINES_PER_SECOND + 1)
       control.logAt(
         'warning',
-        `Scripts log more than ${MAX_LINES_PER_SECOND} lines in this second. The rest is dropped.`,
+        `Scripts logged more than ${MAX_LINES_PER_SECOND} lines in one second. Dropping the remaining lines of this second.`,
       );
   }
 }

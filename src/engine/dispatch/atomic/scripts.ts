@@ -7,8 +7,8 @@
  *         └────────────────── restart with all latches, also in future calls ◄────────────────────┘
  *
  * Invariant 1: unless all shards are latched, every change can be undone, by restoring the UndoLog and the saved roots
- * of each latched shard and discarding the staged records. A command that cannot be undone (PUBLISH) runs only with all
- * latches.
+ *              of each latched shard and discarding the staged records. A command that cannot be undone (PUBLISH) runs
+ *              only with all latches.
  * Invariant 2: after `call` has returned false, the script calls no further command.
  * Invariant 3: as in EXEC, no command waits, and all commands see the same time.
  */

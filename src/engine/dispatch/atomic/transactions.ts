@@ -5,9 +5,10 @@
  *   ──► remove the watches ──► run the commands in order ──► publish one transaction, notify clients, release
  *
  * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches",
- * rule "decide under the latch").
+ *              rule "decide under the latch").
  * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs on
- * that thread after the latches are released, and its reply is inserted into EXEC's reply later (ReplyWithGaps).
+ *              that thread after the latches are released, and its reply is inserted into EXEC's reply later
+ *              (ReplyWithGaps).
  */
 
 import { Args } from '../../../resp/args.ts';

@@ -5,11 +5,12 @@
  *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
  *
  * Invariant 1: the evictor never waits for a latch, and holds one at a time for a few microseconds. If the latches are
- * busy or the time limit is reached, the command proceeds and a periodic task continues the eviction. That task yields
- * the CPU between runs, because the OS can preempt a constantly running thread at any point, even while it holds a
- * latch that other threads are waiting for.
+ *              busy or the time limit is reached, the command proceeds and a periodic task continues the eviction. That
+ *              task yields the CPU between runs, because the OS can preempt a constantly running thread at any point,
+ *              even while it holds a latch that other threads are waiting for.
  * Invariant 2: large values and flushed databases are freed incrementally. Until they are freed, no key is evicted and
- * no write is rejected. A write that would otherwise be rejected frees them itself, however long that takes.
+ *              no write is rejected. A write that would otherwise be rejected frees them itself, however long that
+ *              takes.
  */
 
 import type { Args } from '../../../resp/args.ts';

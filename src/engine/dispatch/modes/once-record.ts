@@ -5,7 +5,7 @@
  *   <number> <digest of the request> <protocol> <reply>
  *
  * Invariant 1: the record is read and written under the request's latches, as part of its transaction. So every copy of
- * the data contains either both the request's effects and its reply, or neither.
+ *              the data contains either both the request's effects and its reply, or neither.
  */
 import { createHash } from 'node:crypto';
 import type { Args } from '../../../resp/args.ts';
@@ -21,13 +21,13 @@ import { mayWriteSomeKey } from '../../api/session/permission.ts';
 import type { Session } from '../../api/session/session.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 
-export const NO_SESSION = 'NOSESSION The session has lapsed or never began. A session begins with number 1';
-const OLD_NUMBER = 'OLDSEQ The session has run a request with a higher number';
-const OTHER_REQUEST = 'SEQCONFLICT The session has run another request with this number';
-const OTHER_PROTOCOL = 'NOREPLY The request has run, and its reply is kept in the other protocol';
-const REPLY_NOT_KEPT = Buffer.from('-NOREPLY The request has run, but its reply was not kept\r\n');
-const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, and this user may write none';
-const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE has not written';
+export const NO_SESSION = 'NOSESSION The session has expired or was never started. A session starts with sequence number 1';
+const OLD_NUMBER = 'OLDSEQ The session has already executed a request with a higher sequence number';
+const OTHER_REQUEST = 'SEQCONFLICT The session has already executed a different request with this sequence number';
+const OTHER_PROTOCOL = 'NOREPLY The request was executed, but its reply is stored in the other RESP version';
+const REPLY_NOT_KEPT = Buffer.from('-NOREPLY The request was executed, but its reply was not stored\r\n');
+const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, but this user has no permission to write keys';
+const FOREIGN_VALUE = 'ERR The key of the session holds a value that was not written by CLIENT ONCE';
 
 const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
 const MAX_HEAD_BYTES = 64;

@@ -27,7 +27,7 @@ import { OnceRecord } from './once-record.ts';
 import { hasUnnamedKeys, ONLY_IN_EXEC, UNNAMED_KEYS } from './versioned-commands.ts';
 
 const NO_WRITE = 'ERR CLIENT ONCE must be followed by a write command, a script or a transaction';
-const AFTER_BAD_ONCE = 'ERR The request has not run, because CLIENT ONCE has failed';
+const AFTER_BAD_ONCE = 'ERR The request was not executed because the preceding CLIENT ONCE failed';
 const HISTORY_IS_FIXED = 'SNAPSHOT A connection cannot write after CLIENT SNAPSHOT AT';
 const NO_TRACKING = 'SNAPSHOT A connection with CLIENT TRACKING cannot read a snapshot';
 

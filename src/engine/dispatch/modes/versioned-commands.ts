@@ -14,7 +14,7 @@ import { keysWithSpecs } from '../../api/spec/command-keys.ts';
 import { FLAG, type KeySpec } from '../../api/spec/spec.ts';
 import type { Executor } from '../executor.ts';
 
-export const ONLY_IN_EXEC = 'SNAPSHOT A connection with a snapshot writes only in MULTI ... EXEC';
+export const ONLY_IN_EXEC = 'SNAPSHOT A connection with a snapshot can only write inside MULTI ... EXEC';
 export const UNNAMED_KEYS = 'SNAPSHOT A write on a snapshot must name all its keys';
 const UNDECLARED_KEY = 'SNAPSHOT A script on a snapshot must declare the keys that it writes';
 

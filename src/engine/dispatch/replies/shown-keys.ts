@@ -3,7 +3,7 @@
  * (rule "replies wait for their keys"). Runs under the latches.
  *
  * Invariant 1: a command with REACH.keys reads and changes only the keys in its arguments. Any other command may use
- * every key of its shards.
+ *              every key of its shards.
  */
 
 import type { Args } from '../../../resp/args.ts';

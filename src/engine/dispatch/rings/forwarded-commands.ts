@@ -30,7 +30,7 @@ import type { RingTransport } from './ring-transport.ts';
 
 /** A message exists in up to three copies: encoded by the sender, and collected and decoded by the receiver. */
 const COPIES_PER_MESSAGE = 3;
-const REPLY_TOO_LONG = 'ERR the reply is too long to be passed on between threads';
+const REPLY_TOO_LONG = 'ERR the reply is too long to be transferred between worker threads';
 
 export interface ForwardedCommandsDeps {
   transport: RingTransport;

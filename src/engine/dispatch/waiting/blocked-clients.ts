@@ -9,10 +9,10 @@
  *
  * Invariant 1: a blocked session is parked, and no other component is responsible for it.
  * Invariant 2: a thread takes the claim word before it replies. If that fails, another thread has unblocked the client.
- * Each claim by another thread is followed by a SERVED message, even if the client has disconnected, because the
- * message says which requests still have to be removed.
+ *              Each claim by another thread is followed by a SERVED message, even if the client has disconnected,
+ *              because the message says which requests still have to be removed.
  * Invariant 3: the requests of an unblocked client have no effect, and are removed later under the latch of their
- * shard.
+ *              shard.
  */
 
 import {
@@ -420,7 +420,7 @@ export class BlockedClients implements WaitingClients {
   deliver(served: Served): void {
     const blocked = this.blocked.get(served.sessionId);
     if (blocked === undefined || blocked.ticket !== served.ticket) {
-      throw new Error(`client ${served.sessionId} was served, and does not wait`);
+      throw new Error(`received a SERVED message for client ${served.sessionId}, which is not blocked`);
     }
     blocked.requests = blocked.requests.filter(({ shard }) => shard !== served.droppedShard);
     const { reply } = served;

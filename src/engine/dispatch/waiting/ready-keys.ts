@@ -14,12 +14,12 @@
  * The settling bit costs other commands only one test of a word that they read anyway.
  *
  * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so no other command
- * can take the element.
+ *              can take the element.
  * Invariant 2: a client is claimed only once its command is certain to reply, and before anything changes.
  * Invariant 3: the SERVED message for a claimed client is sent after the latches are released
- * (rule "nothing fails under a latch").
+ *              (rule "nothing fails under a latch").
  * Invariant 4: a shard has INTEREST.settling while `SHARD.settlers`, the number of threads with unserved clients in
- * that shard, is not 0.
+ *              that shard, is not 0.
  */
 
 import { Args } from '../../../resp/args.ts';

@@ -139,7 +139,7 @@ function objectionTo(state: BusState, { master }: KnownNode, header: Header, isF
   if (master === null) return 'it is not the replica of a known master';
   if (master.health !== 'failed' && !isForced) return 'its master is up';
   if (state.now - master.votedAt < 2 * state.settings.nodeTimeoutMs)
-    return 'a replica of its master has just got a vote';
+    return 'already voted for a replica of the same master recently';
   if (newerOwners(state, header).length > 0) return 'some of its slots have an owner with a higher epoch';
   return null;
 }

@@ -67,9 +67,9 @@ function checkWhole({ nodes, currentEpoch }: ClusterConfig): void {
   if (currentEpoch < 0) refuse('the line "vars currentEpoch" is missing');
   if (nodes.filter((node) => node.flags & FLAG.myself).length !== 1) refuse('exactly one node must be "myself"');
   const ids = new Set(nodes.map((node) => node.id));
-  if (ids.size < nodes.length) refuse('a node has two lines');
+  if (ids.size < nodes.length) refuse('a node is listed twice');
   const { id, master } = nodes[0];
-  if (master !== null && (master === id || !ids.has(master))) refuse('the master of this node has no line');
+  if (master !== null && (master === id || !ids.has(master))) refuse('the master of this node is not listed');
   const ranges = nodes.flatMap((node) => node.slots);
   if (countSlots(normalize(ranges)) < countSlots(ranges)) refuse('a slot has two owners');
 }

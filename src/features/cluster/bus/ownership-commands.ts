@@ -117,13 +117,13 @@ export function adoptSlots(state: BusState, ranges: SlotRange[]): undefined {
     if (foreign.length === 0) continue;
     state.log(
       'warning',
-      `This node has keys in ${countSlots(foreign)} slots of ${owner.id}. It marks them as importing.`,
+      `This node has keys in ${countSlots(foreign)} slots of ${owner.id}. Marking those slots as importing.`,
     );
     for (const slot of slotsIn(foreign)) state.importing.set(slot, owner);
     state.changed();
   }
   const free = subtract(slots, assignedSlots(state));
   if (free.length > 0)
-    state.log('warning', `This node has keys in ${countSlots(free)} unassigned slots. It takes them.`);
+    state.log('warning', `This node has keys in ${countSlots(free)} unassigned slots. Assigning them to this node.`);
   assignSlots(state, free, state.myself);
 }

@@ -68,7 +68,7 @@ export function startSave(state: BusState): void {
  * emitted. Throws if no save is in progress.
  */
 export function onSaved(state: BusState): void {
-  if (state.saving === null) throw new Error('the cluster bus has not asked for a save');
+  if (state.saving === null) throw new Error('the cluster bus got a "saved" event while no save was in progress');
   const { claim, grant, held } = state.saving;
   state.saving = null;
   state.savedClaim = claim;

@@ -87,8 +87,8 @@ const ORDER_OPTIONS = [
 const REPORTS: CommandSpec[] = [
   report('slots', '3.0.0', 'Lists the ranges of slots with their nodes.', clusterSlots, {
     history: [
-      ['4.0.0', 'Has the ids of the nodes.'],
-      ['7.0.0', 'Has their other addresses.'],
+      ['4.0.0', 'Added node IDs.'],
+      ['7.0.0', 'Added additional addresses of the nodes.'],
     ],
     ...deprecated('7.0.0', '`CLUSTER SHARDS`'),
   }),
@@ -168,44 +168,44 @@ const OF_RANGES = { since: '7.0.0', arguments: [several(block('range', integer('
 const SLOT_STATES = ['importing', 'migrating', 'node'].map((name) => ({ ...text(name), token: name.toUpperCase() }));
 
 const OF_BUS: CommandSpec[] = [
-  change('addslots', -3, 'Gives this node slots that have no owner.', slotsOrder('addslots', 1), OF_SLOTS),
-  change('addslotsrange', -4, 'As ADDSLOTS, for ranges.', slotsOrder('addslots', 2), OF_RANGES),
-  change('bumpepoch', 2, 'Gives this node the highest epoch.', plainOrder('bumpepoch'), { tips: NONDETERMINISTIC }),
-  change('count-failure-reports', 3, 'Counts the masters that suspect a node.', nodeOrder('count-failure-reports'), {
+  change('addslots', -3, 'Assigns unassigned slots to this node.', slotsOrder('addslots', 1), OF_SLOTS),
+  change('addslotsrange', -4, 'Assigns ranges of unassigned slots to this node.', slotsOrder('addslots', 2), OF_RANGES),
+  change('bumpepoch', 2, 'Gives this node the highest config epoch.', plainOrder('bumpepoch'), { tips: NONDETERMINISTIC }),
+  change('count-failure-reports', 3, 'Counts the failure reports about a node.', nodeOrder('count-failure-reports'), {
     ...OF_NODE,
     tips: NONDETERMINISTIC,
   }),
-  change('delslots', -3, 'Forgets the owners of slots.', slotsOrder('delslots', 1), OF_SLOTS),
-  change('delslotsrange', -4, 'As DELSLOTS, for ranges.', slotsOrder('delslots', 2), OF_RANGES),
-  change('failover', -2, 'Makes this replica the master. With Raft: the leader.', failoverOrder, {
+  change('delslots', -3, 'Marks slots as unassigned.', slotsOrder('delslots', 1), OF_SLOTS),
+  change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotsOrder('delslots', 2), OF_RANGES),
+  change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', failoverOrder, {
     arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
     ofRaft: takeOver,
   }),
-  change('flushslots', 2, 'Gives up all slots of this node.', plainOrder('flushslots')),
+  change('flushslots', 2, 'Marks all slots of this node as unassigned.', plainOrder('flushslots')),
   change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeOrder('forget'), {
     arguments: [NODE_ID],
     ofRaft: forgetMember,
   }),
-  report('links', '7.0.0', 'Lists the connections of the bus.', withBus(clusterLinks, unsupported('links'))),
+  report('links', '7.0.0', 'Lists the cluster bus links.', withBus(clusterLinks, unsupported('links'))),
   change('meet', -4, 'Connects this node with the cluster of another one.', meetOrder, {
     arguments: [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')],
-    history: [['4.0.0', 'Takes the port of the bus.']],
+    history: [['4.0.0', 'Added the cluster bus port argument.']],
   }),
   change('replicate', 3, 'Makes this node a replica of a master.', nodeOrder('replicate'), { arguments: [NODE_ID] }),
-  change('reset', -2, 'Forgets all slots and other nodes. HARD: also the id and the epochs.', resetOrder, {
+  change('reset', -2, 'Forgets all slots and other nodes. HARD also resets the ID and epochs.', resetOrder, {
     arguments: [optional(oneOf('reset-type', token('HARD'), token('SOFT')))],
     flags: ['admin', 'noscript', 'stale'],
   }),
   change('saveconfig', 2, 'Writes the state of the cluster to its file.', plainOrder('saveconfig')),
-  change('set-config-epoch', 3, 'Sets the epoch of a new node.', epochOrder, { arguments: [integer('config-epoch')] }),
-  change('setslot', -4, 'Begins, ends or cancels the move of a slot.', setSlotOrder, {
+  change('set-config-epoch', 3, 'Sets the config epoch of a new node.', epochOrder, { arguments: [integer('config-epoch')] }),
+  change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', setSlotOrder, {
     arguments: [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))],
   }),
 ];
 
 const OF_RAFT: CommandSpec[] = [
   command('raft-join', 'skein 0.1.0', -2, ['admin', 'noscript', 'loading', 'stale'], [], {
-    summary: 'With Raft: tells a new node what it needs to join the group.',
+    summary: 'With Raft: returns the information that a new node needs to join the group.',
     complexity: 'O(1)',
     docFlags: ['syscmd'],
     session: withRaft(describeGroup),

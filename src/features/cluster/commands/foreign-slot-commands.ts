@@ -130,7 +130,7 @@ const COMPLEXITY = 'O(N) for N keys in the slots; without cluster mode, in their
 
 export const TRIMSLOTS = commandFamily('server')('trimslots', '8.4.0', -5, ['write'], [], {
   ...DETAILS,
-  summary: 'Internal: a Redis master has its replicas delete the keys of slots.',
+  summary: 'Internal: sent by a Redis master to make its replicas delete the keys of slots.',
   complexity: COMPLEXITY,
   arguments: [
     {
@@ -168,7 +168,7 @@ export const SYNCSLOTS = commandFamily('cluster')(
   [],
   {
     tips: NONDETERMINISTIC,
-    summary: 'Internal: a master of Redis or Valkey tells its replicas about a slot migration.',
+    summary: 'Internal: sent by a Redis or Valkey master to report a slot migration to its replicas.',
     complexity: 'O(1)',
     docFlags: ['syscmd'],
     arguments: [several(text('argument'))],

@@ -27,8 +27,8 @@ export function busPort(settings: SettingsStore): number {
 export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
-  if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports exclude each other';
-  return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
+  if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports cannot be used together';
+  return isPort(busPort(settings)) ? null : 'The port is too high for the default cluster bus port (port + 10000). Set cluster-port.';
 }
 
 /**

@@ -74,7 +74,7 @@ export class BusSockets {
     try {
       this.transport = transportOf(this.owner.settings);
     } catch (error) {
-      this.owner.log('warning', `The cluster bus keeps its old TLS settings: ${(error as Error).message}`);
+      this.owner.log('warning', `The cluster bus cannot load the new TLS settings and keeps the old ones: ${(error as Error).message}`);
     }
   }
 
@@ -83,7 +83,7 @@ export class BusSockets {
     socket.on('error', () => {});
     if (!this.owner.isRunning) return void socket.destroy();
     const [oldest] = strangers;
-    if (strangers.size >= MAX_STRANGERS) this.drop(oldest, 'too many connections of unknown nodes');
+    if (strangers.size >= MAX_STRANGERS) this.drop(oldest, 'too many connections from unknown nodes');
     const link = --this.lastAccepted;
     strangers.add(link);
     this.add(link, this.transport.accept(socket));
@@ -127,7 +127,7 @@ export class BusSockets {
 
   private reviewStranger(link: LinkId): void {
     if (this.owner.peerOf(link) !== null) this.strangers.delete(link);
-    else if (this.links.get(link)!.socket.writableLength > STRANGER_BYTES) this.drop(link, 'it reads no answers');
+    else if (this.links.get(link)!.socket.writableLength > STRANGER_BYTES) this.drop(link, 'the peer is not reading its replies');
   }
 
   send(links: readonly LinkId[], packet: Packet): void {

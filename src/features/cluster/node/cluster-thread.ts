@@ -102,7 +102,7 @@ export class ClusterThread implements SocketOwner {
     });
     this.messages.listen(
       (publication) => this.publish(publication),
-      () => this.log('warning', 'Clients publish faster than the cluster bus sends: other nodes have missed messages'),
+      () => this.log('warning', 'Clients publish faster than the cluster bus can send: other nodes have missed messages'),
     );
     this.tick();
   }
@@ -182,7 +182,7 @@ export class ClusterThread implements SocketOwner {
         if (!this.messages.deliver(output.publication))
           this.log(
             'warning',
-            'A message from another node is too long for the subscribers of this one, or for its memory',
+            'A pub/sub message from another node was dropped: it exceeds the message size limit or the available memory',
           );
         return;
       case 'log':

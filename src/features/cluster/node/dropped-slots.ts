@@ -51,6 +51,6 @@ function tryCommand(worker: WorkerThread, args: Args): boolean {
   const bits = worker.access.stateBits();
   worker.readClock();
   const reply = (bits & HOLDING_BITS) === 0 ? tryInternalCommand(worker, args, 0, bits) : null;
-  if (reply?.kind === 'error') worker.control.logAt('warning', `The node cannot drop its data: ${reply.text}`);
+  if (reply?.kind === 'error') worker.control.logAt('warning', `Failed to delete the data of this node: ${reply.text}`);
   return reply !== null;
 }

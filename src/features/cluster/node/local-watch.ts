@@ -81,7 +81,7 @@ export class LocalWatch {
     this.stalls.check(uptimeMs);
     this.acceptorStalls.check(uptimeMs);
     const stall = this.describeStall(isLoading);
-    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node is silent on the cluster bus meanwhile.`);
+    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node sends nothing on the cluster bus until it recovers.`);
     this.isStuck = stall !== null;
   }
 
@@ -94,7 +94,7 @@ export class LocalWatch {
     const acceptorMs = Math.max(timeoutMs, SHORTEST_ACCEPTOR_STALL_MS);
     return this.acceptorStalls.stalledFor(acceptorMs) === 0
       ? null
-      : `The main thread has stood still for ${acceptorMs} ms`;
+      : `The main thread has been stalled for ${acceptorMs} ms`;
   }
 
   private hasDataOfMaster(): boolean {

@@ -61,11 +61,11 @@ export class PacketSocket {
   private receive(chunk: Buffer): void {
     const { input } = this;
     if (!isGranted(() => input.add(chunk)))
-      return void this.socket.destroy(new Error('the system has no memory for a packet'));
+      return void this.socket.destroy(new Error('out of memory while receiving a packet'));
     while (!this.socket.destroyed) {
       const rest = input.buf.subarray(input.start);
       const bytes = this.bytesToAwait(rest);
-      if (bytes < 0) return void this.socket.destroy(new Error('bad length or signature of a packet'));
+      if (bytes < 0) return void this.socket.destroy(new Error('invalid packet length or signature'));
       if (bytes > rest.length) return;
       input.skip(bytes);
       this.sink.onPacket(rest.subarray(0, bytes));

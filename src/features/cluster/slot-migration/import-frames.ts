@@ -37,7 +37,7 @@ export class ImportFrames {
     try {
       return this.join(piece);
     } catch (error) {
-      throw isAllocationFailure(error) ? new MigrationError('The system has no memory for a record') : error;
+      throw isAllocationFailure(error) ? new MigrationError('Out of memory while receiving the migrated data') : error;
     }
   }
 

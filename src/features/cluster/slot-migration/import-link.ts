@@ -70,7 +70,7 @@ export class ImportLink {
     if (error === undefined) return replies;
     if (/^-ERR unknown subcommand/i.test(error))
       throw new MigrationError('The target is not a Skein node. Use redis-cli --cluster reshard');
-    throw new MigrationError(`The target has refused: ${error.replace(/^-(ERR )?/, '')}`);
+    throw new MigrationError(`The target replied with an error: ${error.replace(/^-(ERR )?/, '')}`);
   }
 
   private async call(commands: readonly Words[]): Promise<string[]> {

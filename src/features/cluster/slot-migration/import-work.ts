@@ -73,7 +73,7 @@ function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffe
     args.located = 0;
     const command = args.count === 0 ? null : commands.lookupOwn(args);
     if (command === null || keysInSlots(command, args, slots) !== 'all')
-      throw new MigrationError('A record is unknown, or has keys in other slots');
+      throw new MigrationError('The source sent an unknown command, or a command with keys in other slots');
     if (!memory.isLimited || (command.flagBits & FLAG.denyoom) === 0) continue;
     evictor.ensureCapacity();
     if (memory.isRefusing() || (ctx.memoryRules !== null && memory.rules.refusal(command, args, 0) !== null))

@@ -111,14 +111,14 @@ const RANGES = { ...several(block('range', integer('start-slot'), integer('end-s
 
 export const MIGRATION_COMMANDS: CommandSpec[] = [
   command('migrateslots', SINCE, -4, FLAGS, [], {
-    summary: 'Starts to move slots to other Skein nodes, each move with one switch.',
+    summary: 'Starts atomic migrations of slots to other Skein nodes.',
     complexity: 'O(N) for N slots; the keys move in the background',
     arguments: [several(block('migration', RANGES, { ...text('node-id'), token: 'NODE' }))],
     databases: 'all',
     session: askAcceptor(parseMigrate),
   }),
   command('getslotmigrations', SINCE, 2, FLAGS, [], {
-    summary: 'Lists the running and the last slot migrations of this node.',
+    summary: 'Lists the running and recent slot migrations of this node.',
     complexity: 'O(N) for N migrations',
     session: askAcceptor((_args, { resp }) => ({ type: 'list', resp })),
   }),
@@ -129,7 +129,7 @@ export const MIGRATION_COMMANDS: CommandSpec[] = [
     session: askAcceptor(() => ({ type: 'cancel' })),
   }),
   command('importslots', SINCE, -4, FLAGS, [], {
-    summary: 'Internal: the source of a slot migration sends it to the target.',
+    summary: 'Internal: sent by the source of a slot migration to the target.',
     complexity: 'O(N) in the length of the arguments',
     docFlags: ['syscmd'],
     arguments: [text('step'), text('name'), optional(several(text('argument')))],

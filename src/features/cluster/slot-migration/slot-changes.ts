@@ -49,7 +49,7 @@ export class SlotChanges {
       return this.readRecords();
     } catch (error) {
       if (!isAllocationFailure(error)) throw error;
-      return 'The system has no memory for the changes of the slots';
+      return 'Out of memory while buffering the changes to the slots';
     }
   }
 

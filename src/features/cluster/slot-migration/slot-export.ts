@@ -130,7 +130,7 @@ export class SlotExport extends MigrationJob {
       const errorText = this.changes.read();
       if (errorText !== null) this.stop(errorText);
       if (this.changes.bytes > limits.output[OUTPUT_CLASS.replica].hardBytes)
-        this.stop('The slots change faster than the target takes the changes (client-output-buffer-limit replica)');
+        this.stop('The slots change faster than the target can apply the changes (client-output-buffer-limit replica)');
       await (this.changes.offset < end ? nextIteration() : pause(POLL_MS));
     }
   }

@@ -57,7 +57,7 @@ export class SlotImport extends MigrationJob {
     await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
     if (isOwner) return;
     table.hidden.remove(this.slots);
-    throw new MigrationError('The claim of this node has lost to a newer epoch');
+    throw new MigrationError('The slot claim of this node was overridden by a newer config epoch');
   }
 
   private nextWatch(): Promise<void> {
@@ -71,7 +71,7 @@ export class SlotImport extends MigrationJob {
   private isOver(): boolean {
     const { settings, clientRecords } = this.acceptor;
     if (clientRecords.read(this.client.record)?.id !== this.client.id) this.stop('Connection lost to source');
-    if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('The source is silent (repl-timeout)');
+    if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('Timeout waiting for the source (repl-timeout)');
     if (this.errorText !== null || this.isConfirmed) return true;
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
     if (!ownsAny(this.view.nodes[0], this.slots)) return true;
@@ -135,7 +135,7 @@ export class SlotImport extends MigrationJob {
    * never will.
    */
   settle(): Promise<unknown> {
-    this.stop('The source has given up');
+    this.stop('The source has aborted the migration');
     // Wait for pending steps only if the claim has begun. A step that is blocked by a client pause on this node must
     // not delay the source's clients.
     return this.state === 'failover-granted' ? this.enqueue(() => {}) : Promise.resolve();

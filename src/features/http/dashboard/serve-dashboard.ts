@@ -58,7 +58,7 @@ export async function serveDashboard(request: IncomingMessage, response: ServerR
 
 function notBuilt(error: unknown): string {
   const cause = isError(error) ? error.message : String(error);
-  return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the directory of the sources, or use the package.\n`;
+  return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the source directory, or use the npm package.\n`;
 }
 
 /** Sends the whole response. Node.js sends no body in answer to HEAD. */

@@ -17,9 +17,9 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
   });
   const add = (name: string, help: string, value: (command: (typeof used)[number]) => number): void =>
     metrics.each(`redis_commands_${name}`, 'counter', help, used, ({ name }) => ({ cmd: name }), value);
-  add('total', 'Calls of the command.', ({ calls }) => calls);
-  add('duration_seconds_total', 'Time that the command took.', ({ micros }) => micros / 1e6);
-  add('rejected_calls_total', 'Calls that were refused before the command ran.', ({ rejected }) => rejected);
+  add('total', 'Number of calls of the command.', ({ calls }) => calls);
+  add('duration_seconds_total', 'Total execution time of the command.', ({ micros }) => micros / 1e6);
+  add('rejected_calls_total', 'Calls that were rejected before the command ran.', ({ rejected }) => rejected);
   add('failed_calls_total', 'Calls that returned an error.', ({ failed }) => failed);
   if (!settings.flag('latency-tracking')) return;
 
@@ -53,7 +53,7 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
   const add = (name: string, help: string, only: readonly number[], value: (db: number) => number): void =>
     metrics.each(`redis_db_${name}`, 'gauge', help, only, (db) => ({ db: `db${db}` }), value);
   const filled = databases.filter((db) => sum((space) => space.visibleCount(db)) > 0);
-  add('keys', 'Keys of the database.', databases, (db) => sum((space) => space.visibleCount(db)));
+  add('keys', 'Number of keys in the database.', databases, (db) => sum((space) => space.visibleCount(db)));
   add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.visibleExpiries(db)));
   add('avg_ttl_seconds', 'Estimated average time to live.', filled, (db) => server.averageTtl(db) / 1000);
   add('keys_with_expiring_items', 'Hashes that have fields with an expiry time.', filled, (db) =>
@@ -68,14 +68,14 @@ export function addLogMetrics(metrics: MetricText, server: ServerContext): void 
   metrics.each(
     'redis_errors_total',
     'counter',
-    'Errors by their code.',
+    'Error replies by error code.',
     errors,
     ({ code }) => ({ err: code }),
     ({ count }) => count,
   );
   const [last] = slowLog.newest(1);
-  metrics.single('redis_slowlog_length', 'gauge', 'Entries of SLOWLOG.', slowLog.length());
-  metrics.single('redis_slowlog_last_id', 'gauge', 'Id of the last entry of SLOWLOG.', last?.id ?? 0);
+  metrics.single('redis_slowlog_length', 'gauge', 'Number of entries in the slow log.', slowLog.length());
+  metrics.single('redis_slowlog_last_id', 'gauge', 'ID of the latest slow log entry.', last?.id ?? 0);
   const seconds = (last?.micros ?? 0) / 1e6;
   metrics.single('redis_last_slow_execution_duration_seconds', 'gauge', 'Duration of the last slow command.', seconds);
   const events = latencyEvents.all();
@@ -88,8 +88,8 @@ export function addLogMetrics(metrics: MetricText, server: ServerContext): void 
       (one) => ({ event_name: one.event }),
       (one) => value(one.samples.at(-1)!),
     );
-  spike('last', 'Unix time of the last event of LATENCY.', ({ unixSeconds }) => unixSeconds);
-  spike('duration_seconds', 'Duration of the last event of LATENCY.', ({ latencyMs }) => latencyMs / 1000);
+  spike('last', 'Unix time of the latest latency spike.', ({ unixSeconds }) => unixSeconds);
+  spike('duration_seconds', 'Duration of the latest latency spike.', ({ latencyMs }) => latencyMs / 1000);
   for (const name of ['maxclients', 'maxmemory'] as const)
-    metrics.single(`redis_config_${name}`, 'gauge', `The setting ${name}.`, settings.number(name));
+    metrics.single(`redis_config_${name}`, 'gauge', `Value of the ${name} setting.`, settings.number(name));
 }

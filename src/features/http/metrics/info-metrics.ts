@@ -150,7 +150,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   const add = (field: string, name: string, type: 'gauge' | 'counter', divisor = 1): void => {
     const text = fields.get(field);
     // Skip fields that INFO omits in the server's current state.
-    if (text !== undefined) metrics.single(name, type, `${field} of INFO.`, (WORDS[text] ?? Number(text)) / divisor);
+    if (text !== undefined) metrics.single(name, type, `The INFO field ${field}.`, (WORDS[text] ?? Number(text)) / divisor);
   };
   for (const name of SAME_NAME) add(name, `redis_${name}`, 'gauge');
   for (const [field, name] of GAUGES) add(field, `redis_${name}`, 'gauge');
@@ -173,8 +173,8 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   );
   addReplicationMetrics(metrics, fields);
   const startSeconds = Math.floor(nowMs / 1000) - Number(fields.get('uptime_in_seconds'));
-  metrics.single('redis_start_time_seconds', 'gauge', 'Unix time of the start.', startSeconds);
+  metrics.single('redis_start_time_seconds', 'gauge', 'Unix time at which the server started.', startSeconds);
   const labels = Object.fromEntries(INSTANCE_LABELS.map((name) => [name, fields.get(name) ?? '']));
-  metrics.begin('redis_instance_info', 'gauge', 'Facts about the server.');
+  metrics.begin('redis_instance_info', 'gauge', 'Information about the server, as labels.');
   metrics.sample('redis_instance_info', labels, 1);
 }

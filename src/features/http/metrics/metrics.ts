@@ -25,7 +25,7 @@ export function answerMetrics(exchange: HttpExchange): void {
 
 function metricsOf(server: ServerContext): string {
   const metrics = new MetricText();
-  metrics.single('redis_up', 'gauge', 'The server answers.', 1);
+  metrics.single('redis_up', 'gauge', 'Always 1 while the server is responding.', 1);
   addInfoMetrics(metrics, infoText(server, ['default'], []), server.nowMs());
   addDatabaseMetrics(metrics, server);
   addCommandMetrics(metrics, server);
@@ -43,8 +43,8 @@ function metricsOf(server: ServerContext): string {
  */
 function addHealthMetrics(metrics: MetricText, server: ServerContext): void {
   const failed = new Set(failedChecks(server).map(({ reason }) => reason));
-  metrics.single('skein_ready', 'gauge', 'The server can do its job now.', +(failed.size === 0));
-  metrics.begin('skein_not_ready', 'gauge', 'The server is not ready for this reason.');
+  metrics.single('skein_ready', 'gauge', 'Whether all readiness checks pass.', +(failed.size === 0));
+  metrics.begin('skein_not_ready', 'gauge', 'Whether the readiness check named by the reason label is failing.');
   for (const reason of new Set(server.health.checks.map((check) => check.reason)))
     metrics.sample('skein_not_ready', { reason }, +failed.has(reason));
 }
@@ -53,34 +53,34 @@ function addDiskMetrics(metrics: MetricText, server: ServerContext): void {
   const waits = server.diskWaits.all();
   const add = (name: string, type: 'gauge' | 'counter', help: string, value: (one: DiskWaitStats) => number): void =>
     metrics.each(`skein_disk_${name}`, type, help, waits, ({ cause }) => ({ cause }), value);
-  add('slow', 'gauge', 'The disk counts as slow for this cause.', ({ isSlow }) => +isSlow);
-  add('wait_seconds_total', 'counter', 'Duration of finished waits for the disk.', ({ totalMs }) => totalMs / 1000);
-  add('slow_waits_total', 'counter', 'Slow waits for the disk.', ({ slowWaits }) => slowWaits);
-  add('current_wait_seconds', 'gauge', 'Age of the oldest running wait.', ({ currentMs }) => currentMs / 1000);
+  add('slow', 'gauge', 'Whether the disk is considered slow for the operation in the cause label.', ({ isSlow }) => +isSlow);
+  add('wait_seconds_total', 'counter', 'Total duration of completed disk waits.', ({ totalMs }) => totalMs / 1000);
+  add('slow_waits_total', 'counter', 'Number of disk waits that were slow.', ({ slowWaits }) => slowWaits);
+  add('current_wait_seconds', 'gauge', 'Age of the oldest disk wait in progress.', ({ currentMs }) => currentMs / 1000);
 }
 
 function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
-  metrics.begin('skein_info', 'gauge', 'Versions.');
+  metrics.begin('skein_info', 'gauge', 'The Skein and Node.js versions, as labels.');
   metrics.sample('skein_info', { version: SKEIN_VERSION, node_version: process.versions.node }, 1);
   const workers = workerStats(server).map((stats, worker) => ({ worker, ...stats }));
   const byWorker = ({ worker }: { worker: number }): { worker: number } => ({ worker });
   const worker = (name: string, type: 'gauge' | 'counter', help: string, value: (one: (typeof workers)[0]) => number) =>
     metrics.each(`skein_worker_${name}`, type, help, workers, byWorker, value);
-  worker('clients', 'gauge', 'Connections of the worker.', ({ clients }) => clients);
+  worker('clients', 'gauge', 'Client connections served by the worker.', ({ clients }) => clients);
   worker('commands_total', 'counter', 'Commands that the worker has run.', ({ commands }) => commands);
-  worker('busy_seconds_total', 'counter', 'Time in which its event loop was not idle.', ({ busyMs }) => busyMs / 1000);
+  worker('busy_seconds_total', 'counter', 'Time for which the event loop of the worker was busy.', ({ busyMs }) => busyMs / 1000);
 
   const shards = Array.from(server.spaces.keys(), (shard) => ({ shard, ...shardStats(server, shard) }));
   const shard = (name: string, type: 'gauge' | 'counter', help: string, value: (one: ShardStats) => number): void =>
     metrics.each(`skein_shard_${name}`, type, help, shards, ({ shard }) => ({ shard }), value);
-  shard('keys', 'gauge', 'Keys of the shard.', ({ keys }) => keys);
-  shard('memory_bytes', 'gauge', 'Memory that its data uses.', ({ bytes }) => bytes);
-  shard('busy_seconds_total', 'counter', 'Estimated time of its commands.', ({ busyMicros }) => busyMicros / 1e6);
-  shard('latch_waits_total', 'counter', 'Commands that waited for the shard.', ({ latchWaits }) => latchWaits);
-  shard('journal_unwritten_bytes', 'gauge', 'Bytes of its journal that are not in the file yet.', (one) => {
+  shard('keys', 'gauge', 'Number of keys in the shard.', ({ keys }) => keys);
+  shard('memory_bytes', 'gauge', 'Memory used by the data in the shard.', ({ bytes }) => bytes);
+  shard('busy_seconds_total', 'counter', 'Estimated execution time of commands on the shard.', ({ busyMicros }) => busyMicros / 1e6);
+  shard('latch_waits_total', 'counter', 'Commands that waited for the lock of the shard.', ({ latchWaits }) => latchWaits);
+  shard('journal_unwritten_bytes', 'gauge', 'AOF bytes of the shard not yet written to the file.', (one) => {
     return one.journalHead - one.journalWritten;
   });
-  shard('journal_unsynced_bytes', 'gauge', 'Bytes of its journal that are not on stable storage yet.', (one) => {
+  shard('journal_unsynced_bytes', 'gauge', 'AOF bytes of the shard not yet on stable storage.', (one) => {
     return one.journalHead - one.journalDurable;
   });
   shard('fsyncs_total', 'counter', 'Group commits that synced the shard.', ({ syncs }) => syncs);
@@ -88,7 +88,7 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
   metrics.begin('skein_shard_fsync_policy', 'gauge', 'The fsync policy of the shard, as a label.');
   for (const one of shards) metrics.sample('skein_shard_fsync_policy', { shard: one.shard, policy: one.fsync }, 1);
   const { snapshotMemory, counters } = server;
-  metrics.single('skein_snapshot_memory_limit_bytes', 'gauge', 'See snapshot-memory.', snapshotMemory.boundBytes());
+  metrics.single('skein_snapshot_memory_limit_bytes', 'gauge', 'Memory limit for snapshots (the snapshot-memory setting).', snapshotMemory.boundBytes());
   const waited = counters.sum('throttledWrites');
   metrics.single('skein_snapshot_throttled_writes_total', 'counter', 'Writes that waited for a snapshot.', waited);
 }

@@ -11,15 +11,15 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   const regions = openRegions(raft);
   const gauge = (name: string, help: string, value: (region: RegionWords) => number): void =>
     metrics.each(`skein_raft_${name}`, 'gauge', help, regions, ({ number }) => ({ region: number }), value);
-  gauge('is_leader', 'This node leads the region.', ({ mode }) => +(mode >= MODE.paused));
-  gauge('has_leader', 'This node knows a leader.', ({ status }) => +(status[STATUS.leader] !== NOBODY));
-  gauge('term', 'Rises with each election.', ({ status }) => status[STATUS.term]);
-  gauge('commit_index', 'The last log entry that a majority has.', ({ status }) => status[STATUS.committed]);
-  gauge('applied_index', 'The last committed log entry in memory.', ({ status }) => status[STATUS.applied]);
-  gauge('disk_ok', 'The log can be written.', ({ description }) => +(description.read()?.disk === 'ok'));
+  gauge('is_leader', 'Whether this node is the leader of the region.', ({ mode }) => +(mode >= MODE.paused));
+  gauge('has_leader', 'Whether the region has a leader known to this node.', ({ status }) => +(status[STATUS.leader] !== NOBODY));
+  gauge('term', 'The current Raft term, which increases with each election.', ({ status }) => status[STATUS.term]);
+  gauge('commit_index', 'Index of the last committed log entry.', ({ status }) => status[STATUS.committed]);
+  gauge('applied_index', 'Index of the last log entry applied to the data.', ({ status }) => status[STATUS.applied]);
+  gauge('disk_ok', 'Whether the Raft log is writable.', ({ description }) => +(description.read()?.disk === 'ok'));
   gauge(
     'is_repairing',
-    'The data is discarded, because a log entry cannot be applied.',
+    'Whether the data of the region is being discarded because a log entry could not be applied.',
     (region) => +region.isRepairing,
   );
   metrics.each(
@@ -32,13 +32,13 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   );
   gauge(
     'data_age_seconds',
-    'Greatest age of the data here. Negative: unknown.',
+    'Upper bound on the staleness of the data on this node. Negative if unknown.',
     (region) => dataAgeMs(region, uptimeMs()) / 1000,
   );
   metrics.each(
     'skein_raft_member_reachable',
     'gauge',
-    'This node has a link to the member.',
+    'Whether this node is connected to the member.',
     membersOf(raft),
     ({ host, port }) => ({ member: `${host}:${port}` }),
     ({ id }) => +isReachable(raft, id),
@@ -52,7 +52,7 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   metrics.single(
     'skein_raft_relayed_commands_total',
     'counter',
-    'Commands passed on to a leader.',
+    'Commands forwarded to a leader.',
     counters.sum('relayedCommands'),
   );
 }

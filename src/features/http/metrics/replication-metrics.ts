@@ -6,7 +6,7 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
   const status = fields.get('master_link_status');
   if (status !== undefined) {
     const master = { master_host: fields.get('master_host') ?? '', master_port: fields.get('master_port') ?? '' };
-    metrics.begin('redis_master_link_up', 'gauge', 'The replica has a link to its master.');
+    metrics.begin('redis_master_link_up', 'gauge', 'Whether the link to the master is up.');
     metrics.sample('redis_master_link_up', master, +(status === 'up'));
   }
   const replicas = new Map<string, Record<string, string>>();
@@ -29,5 +29,5 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
       (replica) => Number(replica[field]),
     );
   gauge('offset_bytes', 'The offset that the replica has acknowledged.', 'offset');
-  gauge('lag_seconds', 'Time since its last acknowledgement.', 'lag');
+  gauge('lag_seconds', 'Time since the last acknowledgement from the replica.', 'lag');
 }

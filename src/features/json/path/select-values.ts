@@ -63,7 +63,7 @@ class Selection {
   follow(value: JsonValue, segments: readonly Segment[], at: number, visit: Visitor): boolean {
     if (at === segments.length) return visit(value) === true;
     if (++this.nesting > MAX_NESTING)
-      throw new JsonError(`ERR the path and its filters pass more than ${MAX_NESTING} levels`);
+      throw new JsonError(`ERR the path and its filters descend more than ${MAX_NESTING} levels`);
     const isEnded = this.followSegment(value, segments, at, visit);
     this.nesting--;
     return isEnded;

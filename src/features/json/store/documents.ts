@@ -116,7 +116,7 @@ export class Documents extends Blocks implements ValueKind {
       if (before >= 0 && this.word(directory, before * ENTRY_WORDS + ENTRY.id) === id) return before;
       if (behind < pieces && this.word(directory, behind * ENTRY_WORDS + ENTRY.id) === id) return behind;
     }
-    throw new Error('the table of a JSON object names a piece that it does not have');
+    throw new Error('the name table of a JSON object refers to a chunk that is not in its directory');
   }
 
   /**

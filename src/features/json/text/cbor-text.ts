@@ -107,12 +107,12 @@ class CborReader {
         if (token.type.name === 'tag') yield* this.typedArray(token.value);
         else this.write(token);
       }
-      if (isName && out.buf[start] !== QUOTE) throw new JsonError('the name of a member is no string');
+      if (isName && out.buf[start] !== QUOTE) throw new JsonError('a CBOR map key is not a string');
       while (open.length > 0 && open.at(-1)!.read === open.at(-1)!.items)
         out.byte(open.pop()!.isMap ? CLOSE_OBJECT : CLOSE_ARRAY);
       if (out.endsStep(WORK_PER_TOKEN)) yield out.takeWork();
     } while (open.length > 0);
-    if (!this.tokens.done()) throw new JsonError('more follows its value');
+    if (!this.tokens.done()) throw new JsonError('trailing data after the CBOR value');
     return out;
   }
 
@@ -127,7 +127,7 @@ class CborReader {
 
   private next(): Token {
     const first = this.bytes[this.tokens.pos()];
-    if (first === LONG_STRING || first === HUGE_STRING) throw new JsonError('a long string is out of place');
+    if (first === LONG_STRING || first === HUGE_STRING) throw new JsonError('unexpected CBOR string with a 32-bit or 64-bit length');
     try {
       return this.tokens.next();
     } catch (error) {
@@ -149,7 +149,7 @@ class CborReader {
     } else if (type.name === 'float') {
       out.ascii(formatNumber(value));
       out.endsStep(WORK_PER_FLOAT);
-    } else if (type.name === 'bytes') throw new JsonError('it has bytes without a tag');
+    } else if (type.name === 'bytes') throw new JsonError('a CBOR byte string has no typed array tag');
     else out.ascii(String(value));
   }
 
@@ -161,7 +161,7 @@ class CborReader {
     const { bytes, out } = this;
     const start = this.tokens.pos() + LONG_STRING_HEAD_BYTES;
     const end = start > bytes.length ? start : start + bytes.readUInt32BE(start - 4);
-    if (end > bytes.length) throw new JsonError('a string has no end');
+    if (end > bytes.length) throw new JsonError('a CBOR string is truncated');
     out.byte(QUOTE);
     for (let at = start; at < end; at += STRING_PIECE_BYTES) {
       // Decoding as latin1 passes UTF-8 bytes through unchanged, even if a chunk ends inside a character.
@@ -180,7 +180,7 @@ class CborReader {
     const element = TYPED_ARRAYS.get(tag);
     if (element === undefined) throw new UnknownTagError(`a JSON document has the unknown CBOR tag ${tag}`);
     const { type, value } = this.next();
-    if (type.name !== 'bytes' || value.length % element.bytes !== 0) throw new JsonError('a typed array is not whole');
+    if (type.name !== 'bytes' || value.length % element.bytes !== 0) throw new JsonError('a CBOR typed array is malformed');
     const numbers = Buffer.from(value.buffer, value.byteOffset, value.length);
     const { float } = element;
     out.byte(OPEN_ARRAY);

@@ -15,7 +15,7 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     'skein 0.1.0',
     -2,
     OWN,
-    'Chooses or shows how the connection reads from a Raft group.',
+    'Sets or returns the read consistency of the connection in a Raft group.',
     withRaft(clientConsistency),
     {
       arguments: [
@@ -44,7 +44,7 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
 
 export const CLIENT_SUBCOMMANDS_HELP = [
   'CONSISTENCY [LOG|INDEX|LEASE|STALE <ms>|AFTER <token>]',
-  '    Choose or show how this connection reads from a Raft group.',
+  '    Set or return the read consistency of this connection in a Raft group.',
   'TOKEN',
-  '    A token for CONSISTENCY AFTER that covers all writes of this connection.',
+  '    Return a token for CONSISTENCY AFTER that covers all writes of this connection.',
 ];

@@ -77,7 +77,7 @@ export class RegionTasks {
     const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));
     if (!hasKeys && new RunningScripts(memory.scripts).libraryCodes().length === 0) return false;
     const { errorText } = await this.save({ first: 0, end: access.spaces.length }, path, () => {});
-    if (errorText !== undefined) throw new DataSetError(`The data taken over cannot be written: ${errorText}`);
+    if (errorText !== undefined) throw new DataSetError(`The existing data cannot be saved as the first snapshot of the new group: ${errorText}`);
     return true;
   }
 

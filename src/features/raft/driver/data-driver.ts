@@ -204,7 +204,7 @@ export class DataDriver {
     this.order = 'depose';
     this.region.publish();
     this.region.data.depose((needsRebuild) => {
-      if (needsRebuild) this.region.report('memory has writes that are not committed, so the data is loaded again');
+      if (needsRebuild) this.region.report('this node lost leadership with uncommitted writes in memory, so the data is loaded again');
       this.needsLoad = needsRebuild;
       this.led = null;
       this.isPaused = this.isCutAfterPause = false;

@@ -50,7 +50,7 @@ export class DiskWatch {
     const { core } = region;
     core.space = space !== 'ok' && region.allUnderstand(SPACE_VERSION) ? space : 'ok';
     const hangs = this.writer.hangs(nowMs);
-    if (hangs && !this.hangs) region.warn('the disk hangs: a write of the log has not ended');
+    if (hangs && !this.hangs) region.warn('the disk hangs: a write to the Raft log has not completed');
     this.hangs = hangs;
     if (this.isBlockedAlone) core.stepDown(nowMs);
     const isGroupFull = core.leadership?.isGroupFull(space === 'ok', nowMs) === true;

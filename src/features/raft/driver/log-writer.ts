@@ -128,7 +128,7 @@ export class LogWriter {
 
   /** Marks the disk as failed until the next start. Rule "a failed fsync is final" gives the reason. */
   giveUp(reason: string): void {
-    this.setDisk('failed', `the disk has failed (${reason}). This node takes no part until it is restarted`);
+    this.setDisk('failed', `the disk has failed (${reason}). This node does not participate in the group until it is restarted`);
   }
 
   private get maxWriteBytes(): number {
@@ -178,7 +178,7 @@ export class LogWriter {
   }
 
   private recover(): void {
-    this.setDisk('ok', 'the disk takes writes again');
+    this.setDisk('ok', 'the disk accepts writes again');
   }
 
   private setDisk(disk: DiskState, text: string): void {

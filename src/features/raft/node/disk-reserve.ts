@@ -263,7 +263,7 @@ export class DiskReserve implements DiskSpace {
     this.isLow = isLow;
     this.isShortageReported = false;
     this.spentBytes = 0;
-    if (isLow) this.deps.warn('The disk is full. This node goes on with its reserve. Delete keys, or free space');
+    if (isLow) this.deps.warn('The disk is full. This node is now using its reserved space. Delete keys, or free disk space');
     else this.deps.log('The disk has space again');
   }
 }

@@ -80,7 +80,7 @@ async function askMember(host: Host, settings: SettingsStore): Promise<Invitatio
     return { ...invitation, leader, seen: local };
   } catch (error) {
     if (!(error instanceof RespLinkError) || error.phase === 'connecting') throw error;
-    throw new Error(`${error.message}. Is that the port for clients, and does tls-cluster fit it?`);
+    throw new Error(`${error.message}. Is that the port for clients, and does tls-cluster match its TLS setting?`);
   } finally {
     link.close();
   }

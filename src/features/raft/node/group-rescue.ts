@@ -64,7 +64,7 @@ function checkRegions(stores: NodeStores, shardCount: number): void {
     const isFilled = isRegionFilled(store, region, shardCount);
     store.close();
     if (!isFilled)
-      throw new RaftStartError(`This member lacks the keys of region ${region}. Use raft-rescue on another one.`);
+      throw new RaftStartError(`This member lacks the keys of region ${region}. Use raft-rescue on another member.`);
   }
 }
 

@@ -95,9 +95,9 @@ export class MemberAddresses {
     const address = this.provenAddress();
     const outcome =
       address === null
-        ? 'Nor does the address that the group knows, so it lets other members lead. Correct the list, or set cluster-announce-ip.'
-        : `It announces ${endpointOf(address)}, and goes on trying.`;
-    this.thread.warn(`No entry of raft-peers leads to this server. ${outcome}`);
+        ? 'Nor does its recorded address, so it will not become leader. Correct raft-peers, or set cluster-announce-ip.'
+        : `It announces ${endpointOf(address)}, and keeps retrying.`;
+    this.thread.warn(`No entry of raft-peers resolves to this server. ${outcome}`);
   }
 
   /** Calls `found` if this node itself responds at the given address. */

@@ -102,7 +102,7 @@ export class RaftNode {
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
     const path = `${this.directory}/first-data.rdb`;
     systemFiles.remove(path);
-    const failed = (error: unknown) => startup.fail('The group cannot be made', error);
+    const failed = (error: unknown) => startup.fail('The Raft group cannot be created', error);
     if (!(await tasks.saveOldData(path).catch(failed))) return null;
     log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
     return path;

@@ -143,7 +143,7 @@ function protectIdentity(path: string, log: (text: string) => void): void {
     if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
   } catch (error) {
     log(
-      `WARNING: ${path} has the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
+      `WARNING: ${path} contains the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
     );
   }
 }
@@ -219,7 +219,7 @@ function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
     const value = values.get(name);
     if (value !== fixed && value !== settingByName(name)!.defaultValue)
       throw new RaftStartError(
-        `The group was made with ${name} ${fixed || '""'}, but the setting says ${value}. Remove it.`,
+        `The group was created with ${name} ${fixed || '""'}, but the setting says ${value}. Remove the setting.`,
       );
   }
 }

@@ -31,7 +31,7 @@ import { notLeaderError, STEP } from './link-protocol.ts';
 import { runStep } from './link-steps.ts';
 import { CHANGES, RelayedClient } from './relayed-client.ts';
 
-const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
+const ONLY_AT_LEADER = 'ERR This command needs the leader and cannot be forwarded: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
 const RETRY_MS = 50;
 /** The polling interval. Polling is needed because the worker is not woken when a log entry is applied or committed. */
@@ -307,7 +307,7 @@ export class CommandRelay implements Relay {
     const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.routes[one.id]));
     return local === undefined
       ? null
-      : `ERR '${local.shownName}' acts on this node, but the transaction needs the leader`;
+      : `ERR '${local.shownName}' acts on this node only, but the transaction needs the leader`;
   }
 
   private hasLeader(region: number): boolean {

@@ -23,7 +23,7 @@ import { REQUEST, RequestQueue } from './request-queue.ts';
 
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
-  'SNAPSHOT The snapshot of this connection was lost with its leader. End it by CLIENT SNAPSHOT OFF';
+  'SNAPSHOT The snapshot of this connection was lost with its leader. Close it with CLIENT SNAPSHOT OFF';
 /**
  * The error for EXEC with CLIENT ONCE after its watch was lost. A null reply would wrongly claim that no earlier
  * attempt has executed.

@@ -124,7 +124,7 @@ export class MemberUsers {
       this.reviewPending(users);
       this.store();
     }
-    this.warnOf('The configuration has changed these users, which the group takes over', [...this.pending.keys()]);
+    this.warnOf('The configuration has changed these users, and the changes will be applied to the whole group', [...this.pending.keys()]);
     this.enforce();
   }
 
@@ -143,7 +143,7 @@ export class MemberUsers {
       if (verdict === 'pending') continue;
       this.pending.delete(change.name);
       if (verdict === 'opens')
-        this.deps.warn('The default user keeps the password and limits of the group. Only a command removes them');
+        this.deps.warn('The default user keeps the password and restrictions that it has in the group. Use an ACL command to remove them');
       else setRules(this.configured, change.name, change.now);
       if (verdict === 'agreed') this.agreedAt = users.revision;
       if (verdict === 'outdated') outdated.push(change.name);
@@ -161,9 +161,9 @@ export class MemberUsers {
       this.pending.set(DEFAULT_USER, this.configured.get(DEFAULT_USER));
       this.configured.set(DEFAULT_USER, group.get(DEFAULT_USER)!);
       others.delete(DEFAULT_USER);
-      this.deps.warn('This member protects the default user, but the group does not. The group is offered its rules');
+      this.deps.warn('This member protects the default user, but the group does not. Its rules will be proposed to the group');
     }
-    this.warnOf('This member takes these users from its group, although its configuration lacks them or differs', [
+    this.warnOf('This member takes these users from its group, although they are missing or different in its configuration', [
       ...others.keys(),
     ]);
   }
@@ -185,11 +185,11 @@ export class MemberUsers {
       const line = { name, rules: text.split(' ') };
       const error = known.get(name) === text ? null : users.check(line);
       if (error === null) return line;
-      this.deps.warn(`The user ${name} is switched off at this member, which cannot read its rules: ${error.message}`);
+      this.deps.warn(`The user ${name} is disabled on this member, which cannot parse its rules: ${error.message}`);
       return { name, rules: ['off'] };
     });
     const error = users.delete([...known.keys()].filter(wasDeleted)) ?? users.replaceAll(lines);
-    if (error !== null) throw new Error(`The users of the group cannot be put in force: ${error.message}`);
+    if (error !== null) throw new Error(`The users of the group cannot be activated: ${error.message}`);
     return new Set(before.map(({ number }) => number).filter((number) => !users.has(number)));
   }
 

@@ -18,14 +18,14 @@ const SINCE = 'skein 0.1.0';
 
 const HELP = [
   'READ <position> [COUNT <count>] [BLOCK <milliseconds>] [MATCH <pattern>]',
-  '    Return the changes behind a position. "$" is the current position, "-" the oldest.',
+  '    Return the changes after a position. "$" is the current position, "-" the oldest.',
   'INFO',
   '    Return the oldest and the current position.',
 ];
 
 export const FEED_COMMANDS: CommandSpec[] = [
-  container('server', 'feed', SINCE, 'The changes of all keys, in their order.', [
-    command('read', SINCE, -3, ['noscript', 'blocking'], 'Returns the changes behind a position.', feedRead, {
+  container('server', 'feed', SINCE, 'Reads the change feed: the changes to all keys, in order.', [
+    command('read', SINCE, -3, ['noscript', 'blocking'], 'Returns the changes after a position.', feedRead, {
       acl: ['read', 'dangerous'],
       complexity: 'O(N) for N bytes of changes: at most 512 KiB and one transaction',
       arguments: [

@@ -64,7 +64,7 @@ export class Failover {
     const isLate = host.clock.uptimeMs() >= this.endMs;
     if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));
-    else if (isLate) this.end('no replica had all changes in time');
+    else if (isLate) this.end('no replica caught up before the timeout');
     else host.after(POLL_MS, () => this.look(order));
   }
 

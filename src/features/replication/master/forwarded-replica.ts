@@ -83,7 +83,7 @@ export class ForwardedReplica implements ReplicaFeedLink {
     const { peer, server, nowMs: heardMs } = this.session;
     const isSilent = nowMs - Math.max(heardMs, this.sentMs) > server.settings.number('repl-timeout') * 1000;
     if (isSilent && peer !== null && peer.unsentBytes > 0) {
-      server.control.log(`Disconnecting timedout replica (passed on to the leader): ${this.session.addr}`);
+      server.control.log(`Disconnecting timedout replica (forwarded to the leader): ${this.session.addr}`);
       return peer.close();
     }
     if (heardMs > this.toldMs) this.tell([]);

@@ -32,8 +32,8 @@ const PROOF_POLL_MS = 1;
  * snapshot during the wait.
  */
 const PROOF_TIMEOUT_MS = 10_000;
-const NOT_LEADER = 'this member has stopped leading its group';
-const GAVE_WAY = 'the group cannot wait any longer for a snapshot of its own';
+const NOT_LEADER = 'this member is no longer the Raft leader';
+const GAVE_WAY = 'the transfer was aborted because Raft needs to take its own snapshot';
 
 export interface FullSyncDeps {
   readonly host: Host;
@@ -187,7 +187,7 @@ export class FullSync {
     const endMs = host.clock.uptimeMs() + PROOF_TIMEOUT_MS;
     while (!this.hasLostLead && !isProved()) {
       if (saves[SAVE.stop] !== 0) return STOPPED;
-      if (host.clock.uptimeMs() > endMs) return 'the group has not committed its data in time';
+      if (host.clock.uptimeMs() > endMs) return 'the Raft group did not commit the data of the snapshot in time';
       await pause(PROOF_POLL_MS);
     }
     if (this.hasLostLead) return NOT_LEADER;

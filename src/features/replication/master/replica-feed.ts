@@ -222,7 +222,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     if (end <= cursor) return 0;
     const bytes = log.read(cursor, this.buf, end);
     if (this.isOfOldHistory()) return 0;
-    if (bytes < 0) this.drop('the stream no longer has what it needs');
+    if (bytes < 0) this.drop('the backlog no longer contains its offset');
     else log.advance(index, cursor + bytes);
     if (!this.replica.options.isSkein) this.deps.counters[COUNTER.dialectOmissions] += log.takeWrapped();
     return bytes;
@@ -235,7 +235,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   private check(peer: Peer): void {
-    if (this.isOfOldHistory()) this.drop('the stream has a new id');
+    if (this.isOfOldHistory()) this.drop('the replication ID has changed');
     else if (this.deps.log.isStopped) this.drop('this server cannot apply the data of its own master');
     else if (this.snapshot !== null && this.snapshot.errorText !== '') this.drop(this.snapshot.errorText);
     else if (this.phase !== 'stream' || peer.unsentBytes > 0) this.checkLag();

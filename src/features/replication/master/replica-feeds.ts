@@ -16,7 +16,7 @@ import { adaptDialect, dialectWarning, mayFollow } from './stream-dialect.ts';
 /** The replication ID that a replica sends in PSYNC when it has no data to continue from. */
 const NO_HISTORY = '?';
 const TOO_MANY = 'ERR there are too many replicas';
-const NO_LEADER = "NOMASTERLINK Can't SYNC: this member reaches no leader of its group. Try again";
+const NO_LEADER = "NOMASTERLINK Can't SYNC: this member cannot reach the Raft leader. Try again";
 
 export interface ReplicaFeedsDeps extends ReplicaFeedDeps {
   readonly files: Files;
@@ -71,7 +71,7 @@ export class ReplicaFeeds {
     const tunnel = session.server.placement?.openTunnel(session, requestCommands(options, request)) ?? null;
     if (tunnel === null) return NO_LEADER;
     attachFeed(session, new ForwardedReplica(session, tunnel, options.isRdbOnly, this.forwarded));
-    this.deps.control.log(`Replica ${session.addr} asks for synchronization, and is passed on to the leader`);
+    this.deps.control.log(`Replica ${session.addr} asks for synchronization, and is forwarded to the leader`);
     return null;
   }
 

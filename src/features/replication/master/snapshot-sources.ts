@@ -83,7 +83,7 @@ export class PipeSource implements SnapshotSource {
 
   get errorText(): string {
     return this.pipe.isGone(this.reader)
-      ? 'it reads its snapshot so slowly that writes would wait (snapshot-memory)'
+      ? 'it reads its snapshot so slowly that writes would be blocked (snapshot-memory)'
       : '';
   }
 

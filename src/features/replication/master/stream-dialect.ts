@@ -70,6 +70,6 @@ export function dialectWarning(stream: StreamLog, { dialect }: ReplicaOptions): 
   const { name } = stream.dialect;
   if ((dialect ?? 'redis-7') === name) return null;
   return dialect === null
-    ? `does not say which server it is, and fails unless it reads the dialect ${name} (repl-dialect)`
-    : `knows the dialect ${dialect}, but gets only the data that ${name} has (repl-dialect)`;
+    ? `did not announce its server version, and will fail unless it supports the dialect ${name} (repl-dialect)`
+    : `supports the dialect ${dialect}, but receives only the data that ${name} can represent (repl-dialect)`;
 }

@@ -15,7 +15,7 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { refuseStaleReads } from './role-switch.ts';
 
 const ADVICE =
-  'This replica applies nothing more and cannot be elected. To go on with data that differs, set replica-ignore-apply-errors yes.';
+  'This replica applies no further writes and cannot be elected. To continue with data that differs from the master, set replica-ignore-apply-errors yes.';
 
 const fileName = (settings: SettingsStore): string => `${settings.path('dbfilename')}.apply-error`;
 const filePath = (settings: SettingsStore): string => `${settings.path('dir')}/${fileName(settings)}`;
@@ -68,7 +68,7 @@ export class ApplyErrors {
   /** Clears the apply error if the replica has now applied the stream beyond the offset of the error. */
   recordApplied(offset: number): void {
     const { applyError } = this.worker.replication;
-    if (applyError.exists && offset > applyError.offset) this.end('the stream could be applied this time');
+    if (applyError.exists && offset > applyError.offset) this.end('the failed write was applied on retry');
   }
 
   /**
@@ -104,6 +104,6 @@ export class ApplyErrors {
       if (!isSystemError(error)) throw error;
       errorText = error.message;
     }
-    if (errorText !== null) control.logAt('warning', `A restart will not know of this change: ${errorText}`);
+    if (errorText !== null) control.logAt('warning', `Cannot update the apply error file, so this change will not survive a restart: ${errorText}`);
   }
 }

@@ -25,7 +25,7 @@ import { refuseStaleReads } from './role-switch.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
-const NO_MEMORY = 'the system has no memory for a command of the master';
+const NO_MEMORY = 'out of memory for a command from the master';
 const NO_MEMORY_ADVICE = 'This replica keeps trying, and cannot be elected until it succeeds.';
 const RETRY_MS = 1000;
 /**
@@ -92,7 +92,7 @@ export class MasterLink {
     this.applyErrors.followSettings();
     if (master === this.master && replication.link.state !== LINK.none) {
       const goesOn = this.phase.name === 'online' && this.phase.client.hasStopped && this.applyErrors.areIgnored;
-      if (goesOn) this.fail('the replica asks for the skipped part of the stream again', true);
+      if (goesOn) this.fail('reconnecting to request the unapplied part of the replication stream again', true);
       return;
     }
     this.master = master;

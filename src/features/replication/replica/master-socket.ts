@@ -101,7 +101,7 @@ export class MasterSocket {
     for (;;) {
       const input = this.unread();
       const end = input.indexOf(LF);
-      if (end < 0 && input.length > MAX_LINE_BYTES) throw new LinkError('a line of the master is too long');
+      if (end < 0 && input.length > MAX_LINE_BYTES) throw new LinkError('a reply line from the master is too long');
       if (end < 0) return null;
       const line = input.toString('latin1', 0, end).trimEnd();
       this.use(end + 1);

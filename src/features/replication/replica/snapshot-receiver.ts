@@ -18,7 +18,7 @@ export class SnapshotReceiver {
   /** `header` is the line before the snapshot. Throws LinkError. */
   constructor(header: string, openTarget: () => SnapshotTarget) {
     const match = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(header);
-    if (match === null) throw new LinkError(`instead of a snapshot came: ${header.slice(0, 200)}`);
+    if (match === null) throw new LinkError(`expected a snapshot header, but received: ${header.slice(0, 200)}`);
     this.mark = match[1] === undefined ? null : Buffer.from(match[1], 'latin1');
     this.total = Number(match[2] ?? 0);
     this.target = openTarget();

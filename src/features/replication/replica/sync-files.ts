@@ -35,7 +35,7 @@ export async function replaceJournal(
   const location = dataSetLocation(settings);
   while (isWanted() && snapshots.running) await snapshots.stop();
   if (!isWanted()) return STOPPED;
-  log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the journal');
+  log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the AOF');
   const rules = settings.text('durability-rule');
   try {
     const written = await writeBases(location, memory.journal.shards, snapshots, () => {}, { libraries });
@@ -91,7 +91,7 @@ export async function keepSyncFile({ host, settings, log }: Acceptor, source: Sy
     inheritPermissions(source, path);
     await renameInPool(source, path).catch((error) => replaceOpenFile(error, source, path));
   } catch (error) {
-    log.line('warning', `The snapshot of the master cannot be kept: ${(error as Error).message}`);
+    log.line('warning', `The RDB file received from the master cannot be saved: ${(error as Error).message}`);
   }
 }
 

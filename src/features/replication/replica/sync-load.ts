@@ -49,7 +49,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSte
     const steps = typeof source === 'string' ? rdbLoadSteps(source, deps) : pipeSteps(new BroadcastPipe(source), deps);
     return { loaded: yield* steps, libraries };
   } catch (error) {
-    if (isAllocationFailure(error)) return { errorText: 'the system has no memory for a value', cause: 'other' };
+    if (isAllocationFailure(error)) return { errorText: 'out of memory while loading a value', cause: 'other' };
     const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;
     if (!isKnown && !isSystemError(error)) throw error;
     return { errorText: error.message, cause: causeOf(error) };

@@ -32,7 +32,7 @@ import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 const LOCK_POLL_MS = 2;
 /** While a small snapshot is loading, commands wait up to this long before they fail with LOADING. */
 const BRIEF_LOAD_MS = 1000;
-const NOT_WANTED: SyncFailure = { errorText: 'the server does not follow this master any more', cause: 'other' };
+const NOT_WANTED: SyncFailure = { errorText: 'this server is no longer a replica of that master', cause: 'other' };
 
 /** Executes one FullSyncRequest. `run` reports the outcome to worker 0 with `sync-ended`. */
 export class SyncRun {
@@ -142,7 +142,7 @@ export class SyncRun {
     const { loaded, libraries } = outcome;
     const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
     if (typeof journals === 'string')
-      return { errorText: `the journal cannot be written: ${journals}`, cause: 'other' };
+      return { errorText: `the AOF cannot be written: ${journals}`, cause: 'other' };
     await this.swap({ position: { id, offset, db: loaded.streamDb, dialect }, libraries, journals });
     const saves = new Float64Array(acceptor.memory.saves);
     saves[SAVE.loadedKeys] = loaded.keys;
@@ -164,7 +164,7 @@ export class SyncRun {
       for (const ks of access.spaces) for (let db = ks.databases; db < ks.rootCount; db++) ks.flush(db);
     });
     if (this.order.keepsOld || !this.hasJournal || shutdown.hasBegun) return;
-    log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the journal');
+    log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the AOF');
     await replayOpenJournals(settings, memory.journal, { supervisor, access, log });
   }
 }

@@ -31,7 +31,7 @@ export function cursorRead(ctx: CommandContext, args: Args, reply: ReplyWriter):
   if (!words.isDone) throw words.unknown();
   const [resp, total] = [factOf(cursor, 'resp'), factOf(cursor, 'total')];
   if (resp !== reply.resp)
-    throw new SearchError(`ERR the cursor was opened with RESP${resp}, and must be read with it`);
+    throw new SearchError(`ERR the cursor was opened with RESP${resp}, and must be read with the same protocol version`);
   const rows = new ReplyWriter(1024);
   reply.array(2);
   beginRows(reply, total, cursors.read(cursor, count, rows));

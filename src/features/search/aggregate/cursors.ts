@@ -23,7 +23,7 @@ const MAX_CURSOR_BYTES = 256 * 2 ** 20;
 const MAX_MEMORY_SHARE = 0.1;
 /** A read stops after the page that brings its reply to this size, because the rows are copied under the latch. */
 const MAX_READ_BYTES = 4 * 2 ** 20;
-const NO_ROOM = 'OOM there is no room for the cursor';
+const NO_ROOM = 'OOM not enough memory to store the cursor';
 const SLOT = {
   id: 0,
   indexId: 1,

@@ -131,7 +131,7 @@ class Parser {
   private take(): string {
     const taken = this.token;
     if (++this.tokens > MAX_TOKENS)
-      throw new SearchError(`Syntax error: the expression has more than ${MAX_TOKENS} parts`);
+      throw new SearchError(`Syntax error: the expression has more than ${MAX_TOKENS} tokens`);
     TOKEN.lastIndex = this.end;
     this.token = TOKEN.exec(this.text)![1];
     this.end = TOKEN.lastIndex;

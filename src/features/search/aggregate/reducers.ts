@@ -200,6 +200,6 @@ export function reducerFor(name: string, args: readonly string[], scope: Reducer
   if (known === undefined) throw new SearchError(`No such reducer: ${name.slice(0, 40)}`);
   const [min, max, make] = known;
   if (args.length < min || args.length > max)
-    throw new SearchError(`Bad arguments for ${name.toUpperCase()}: wrong number`);
+    throw new SearchError(`Bad arguments for ${name.toUpperCase()}: wrong number of arguments`);
   return make(args, scope);
 }

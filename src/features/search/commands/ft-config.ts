@@ -33,6 +33,6 @@ export function ftConfigGet({ server }: Session, args: Args, reply: ReplyWriter)
 export function ftConfigSet(session: Session, args: Args, reply: ReplyWriter): void {
   const setting = OPTIONS.get(args.textPrefix(2, MAX_WORD_BYTES).toUpperCase());
   const value = args.textPrefix(3, MAX_WORD_BYTES);
-  if (setting === undefined) reply.error(`ERR Invalid option: Skein has ${[...OPTIONS.keys()].join(', ')}`);
+  if (setting === undefined) reply.error(`ERR Invalid option: Skein supports ${[...OPTIONS.keys()].join(', ')}`);
   else setSettings(session, [[setting.name, moduleArgumentValue(setting, value)]], reply);
 }

@@ -141,7 +141,7 @@ export class Catalog {
     const name = NAME_PREFIX + words[1];
     const records = [words, ...aliases.map((alias) => ['FT.ALIASADD', alias, words[1]])];
     if (!this.store.putDefinition(name, { name, records }))
-      throw new SearchError('OOM there is no room for the definition of the index');
+      throw new SearchError('OOM the definition of the index exceeds the memory available for definitions');
     this.refresh();
   }
 

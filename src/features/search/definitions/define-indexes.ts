@@ -29,7 +29,7 @@ const MAX_ALIASES = 64;
 const MAX_NAME_BYTES = 1024;
 const MAX_DEFINITION_BYTES = 128 * 1024;
 const MAX_CATALOG_BYTES = 8 * 2 ** 20;
-const NO_ROOM = 'OOM there is no room for the definition of the index';
+const NO_ROOM = 'OOM the definition of the index exceeds the memory available for definitions';
 const UNKNOWN_INDEX = 'Unknown index name';
 
 /** Changes the catalog. Returns the command to journal, or null if nothing changed. */
@@ -160,7 +160,7 @@ export const ftAlter = changing((ctx, catalog, texts) => {
   const altered = new IndexDefinition(words);
   checkHeap(ctx, catalog, altered.heapBytes - index.heapBytes);
   if (altered.fields.length !== index.fields.length + added)
-    throw new SearchError('ERR the name of a field cannot be that of an option');
+    throw new SearchError('ERR a new field cannot have the same name as a field option');
   catalog.put(words, aliases);
   return ['FT.ALTER', index.name, ...texts.slice(2)];
 });

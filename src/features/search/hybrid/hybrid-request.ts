@@ -167,7 +167,7 @@ export class HybridRequest {
     const { index, settings } = this.call;
     const field = index.field(fieldWord.slice(1));
     if (fieldWord[0] !== '@' || !field?.vector)
-      throw new SearchError(`Expected @ and a VECTOR field behind VSIM, got \`${shown(fieldWord)}\``);
+      throw new SearchError(`Expected @ and a VECTOR field after VSIM, got \`${shown(fieldWord)}\``);
     let blob = vectorWord[0] === '$' ? this.options.params.get(vectorWord.slice(1)) : vectorWord;
     // Early client versions send the vector blob inline, and its first byte may happen to be `$`.
     if (vectorWord.length === field.vector.dimensions * NUMBER_BYTES[field.vector.numberType]) blob ??= vectorWord;

@@ -8,8 +8,8 @@
  * postings that it does not need are removed. Only the term list is in shared memory: each thread that works on the
  * draft tokenizes the text itself, and the first to finish installs its block.
  *
- * Invariant 1: the document is in the postings of exactly the terms that are in its block or in this list. While
- * tokenizing, the list contains no duplicates.
+ * Invariant 1: the document is in the postings of exactly the terms that are in its block or in this list. The
+ * list contains no duplicates.
  */
 import type { IndexPart } from './index-part.ts';
 import { PART } from './part-layout.ts';

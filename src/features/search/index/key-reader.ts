@@ -234,7 +234,7 @@ export class KeyReader {
 
 function noVector({ name, vector }: Field): BadValue {
   return new BadValue(
-    `The field ${name} is no vector of ${vector!.dimensions} finite numbers of type ${vector!.numberType}`,
+    `The field ${name} is not a vector of ${vector!.dimensions} finite numbers of type ${vector!.numberType}`,
   );
 }
 

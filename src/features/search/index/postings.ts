@@ -162,7 +162,7 @@ export class Postings extends Blocks {
     const at = this.position(list, number);
     const end = this.endOf(list, header);
     if (at === end || numberAt(this.viewOf(list), at, width) !== number)
-      throw new Error(`postings: ${number} is not in its list`);
+      throw new Error(`doc id ${number} is missing from the posting list it is being removed from`);
     if (at + width < end) this.bufferOf(list).copy(this.bufferOf(list), at, at + width, end);
     this.setWord(list, 0, header - 1);
     if ((header & ~WIDE) > 1) return list;

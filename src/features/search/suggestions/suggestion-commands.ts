@@ -83,7 +83,7 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const given = textArgument(args);
   // A Redis master silently ignores an overlong suggestion but still propagates the command, so a record must not fail.
   if (given === null && ctx.isRecord) return reply.integer(root && dictionaries.count(root));
-  if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no byte 0`);
+  if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no NUL byte`);
   const old = root && dictionaries.find(root, given);
   const base = old !== 0 ? suggestionOf(dictionaries.member(old)) : { score: 0, payload: NO_PAYLOAD };
   const newScore = (increments ? base.score : 0) + score;

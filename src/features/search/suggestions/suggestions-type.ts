@@ -88,7 +88,7 @@ function dictionaryWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function check(isValid: boolean, what: string): void {
-  if (!isValid) throw new DamagedRdbError(`a dictionary of suggestions has ${what}`);
+  if (!isValid) throw new DamagedRdbError(`a suggestion dictionary has ${what}`);
 }
 
 /** Reads a NUL-terminated string and returns a view without the terminator. The view is valid until the next read. */
@@ -109,14 +109,14 @@ function* readDictionary(from: RdbReader, sink: ValueSink): Generator<void, void
   sink.keep({ root, encoding: 0 });
   for (let i = 0; i < count; i++) {
     const text = readString(from, MAX_TEXT_BYTES).toString('latin1');
-    check(!text.includes('\0') && dictionaries.find(root, text) === 0, 'a text twice, or one with the byte 0');
+    check(!text.includes('\0') && dictionaries.find(root, text) === 0, 'a duplicate suggestion, or one with a NUL byte');
     check(from.length() === MODULE_PART.double, 'a suggestion without a score');
     const score = from.double();
-    check(!Number.isNaN(score), 'a score that is no number');
+    check(!Number.isNaN(score), 'a score that is NaN');
     const member = memberOf({ text, score, payload: readString(from, MAX_PAYLOAD_BYTES) });
     sink.reserve(dictionaries.growthBytes(root, member));
     dictionaries.add(root, member);
     yield;
   }
-  check(from.length() === MODULE_PART.end, 'more suggestions than it says');
+  check(from.length() === MODULE_PART.end, 'more suggestions than its declared count');
 }

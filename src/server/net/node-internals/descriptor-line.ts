@@ -43,7 +43,7 @@ export function descriptorLine(local: net.Socket): DescriptorLine {
   const Pipe = plain.constructor as new (kind: number) => PipeHandle;
   const handle = new Pipe(CARRIES_HANDLES);
   const error = handle.open(plain.fd);
-  if (error !== 0) throw new Error(`a local socket cannot carry others: error ${error}`);
+  if (error !== 0) throw new Error(`cannot open an IPC pipe to pass sockets to a worker: error ${error}`);
   replaced.push(local);
   const socket = socketOf(handle, { readable: true, writable: true });
   const write = handle.writeUtf8String;

@@ -25,7 +25,7 @@ export function takeHandle(socket: net.Socket): object {
   const handle = handleOf(socket);
   if (handle === null)
     throw socket.destroyed
-      ? new Error('the socket has lost its handle')
+      ? new Error('the socket is destroyed and has no handle')
       : missingPart('the handles', 'to pass sockets on');
   (socket as HandleOwner)._handle = null;
   socket.destroy();

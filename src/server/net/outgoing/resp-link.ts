@@ -171,7 +171,7 @@ export class RespLink {
 
   private take(reply: Reply): void {
     const request = this.requests.peekFront();
-    if (request === undefined) throw new Error('no command waits for it');
+    if (request === undefined) throw new Error('no command is waiting for a reply');
     const line = lineOf(reply, request.allowsBulk);
     if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
   }
@@ -212,7 +212,7 @@ export class RespLink {
 function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
   if (kind === 'array' && items.length === 1) return lineOf(items[0], allowsBulk);
   const mark = MARKS[kind];
-  if (mark === undefined || (kind === 'string' && !allowsBulk)) throw new Error(`it is of the kind ${kind}`);
+  if (mark === undefined || (kind === 'string' && !allowsBulk)) throw new Error(`its type is ${kind}`);
   return mark + text;
 }
 

@@ -35,8 +35,8 @@ export function socketWay(): SocketWay {
 /** The startup log line for each mode, or '' for none. */
 export const NOTICES: Readonly<Record<SocketWay, string>> = {
   transfer: '',
-  descriptor: 'Connections reach the workers as file descriptors (Node.js 24.21 and later move them faster)',
-  relay: 'The main thread copies the bytes of all connections: Node.js 24.21 or later would make the server faster',
+  descriptor: 'Connections are passed to worker threads as file descriptors (Node.js 24.21 or later transfers them faster)',
+  relay: 'The main thread relays the traffic of all connections: upgrade to Node.js 24.21 or later for better performance',
 };
 
 /**

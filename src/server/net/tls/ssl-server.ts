@@ -50,7 +50,7 @@ export class SslServer {
   /** Takes ownership of the TLS state of a connection that has moved from another worker. */
   takeOver(transit: SslInTransit): SslConnection {
     const library = openSsl();
-    if (typeof library === 'string') throw new Error(`only another thread can call OpenSSL: ${library}`);
+    if (typeof library === 'string') throw new Error(`a moved TLS connection needs OpenSSL, which this thread cannot call: ${library}`);
     return SslConnection.takeOver(library, transit, this.deps.census);
   }
 

@@ -50,7 +50,7 @@ export class TlsReload {
       this.lastError = '';
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error;
-      if (error.message !== this.lastError) log.line('warning', `TLS keeps its old certificates: ${error.message}`);
+      if (error.message !== this.lastError) log.line('warning', `TLS reload failed, keeping the old certificates: ${error.message}`);
       this.lastError = error.message;
     }
   }
@@ -78,7 +78,7 @@ export class TlsReload {
 function checkDates({ cert }: TlsMaterial, nowMs: number): void {
   const { validFrom, validTo } = new X509Certificate(cert!);
   if (nowMs < RealDate.parse(validFrom) || nowMs > RealDate.parse(validTo))
-    throw new TlsSettingsError(`The new certificate is valid from ${validFrom} to ${validTo}`);
+    throw new TlsSettingsError(`The new certificate is valid from ${validFrom} to ${validTo}, but not now`);
 }
 
 /** Returns a string that changes whenever one of the TLS files changes, following symbolic links. */

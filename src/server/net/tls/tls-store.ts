@@ -44,7 +44,7 @@ export class TlsStore {
     const keys = (bytes: number): string => randomBytes(bytes).toString('base64');
     const shared = { ...material, ticketKeys: keys(TICKET_KEY_BYTES), sslTicketKeys: keys(SSL_TICKET_KEY_BYTES) };
     if (!this.shared.write(shared))
-      throw new TlsSettingsError('The certificates of the authorities are too long together');
+      throw new TlsSettingsError('The CA certificates are too large in total');
   }
 
   read(): SharedTls {

@@ -282,7 +282,7 @@ export class UringQueue {
     this.end -= this.first;
     this.first = 0;
     if (this.end === 0 && this.ring.takenBuffers !== 0)
-      throw new Error('a buffer of io_uring is lost or given back twice');
+      throw new Error('an io_uring receive buffer was leaked or released twice');
   }
 
   /**

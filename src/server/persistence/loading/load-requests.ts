@@ -120,14 +120,14 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
   if (isNewerRdbVersion(total.version))
     log.line(
       'warning',
-      `${path}: ${rdbVersionName(total.version)} is newer than this server knows. It was loaded because all its opcodes and types are known`,
+      `${path}: ${rdbVersionName(total.version)} is newer than this server knows. The file was loaded because it contains only supported opcodes and types`,
     );
   if (total.modules.length > 0)
     log.line(
       'warning',
-      `${path}: data that these modules stored beside the keys was left out: ${total.modules.join(', ')}`,
+      `${path}: skipped the auxiliary data of these modules: ${total.modules.join(', ')}`,
     );
-  if (total.skipped > 0) log.line('warning', `${path}: keys of unknown types that were left out: ${total.skipped}`);
+  if (total.skipped > 0) log.line('warning', `${path}: keys of unknown types skipped: ${total.skipped}`);
   if (total.empty > 0) log.line('warning', `${path}: empty keys skipped: ${total.empty}`);
   return total;
 }
@@ -148,10 +148,10 @@ export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders)
   if (loadedTo < size)
     log.line(
       'warning',
-      `${path}: ${size - loadedTo} bytes from byte ${loadedTo} on are a torn write and were left out`,
+      `${path}: the last ${size - loadedTo} bytes, from byte ${loadedTo} on, are a torn write and were ignored`,
     );
   if (failed > 0) log.line('warning', `${path}: records that failed, as they would in Redis: ${failed}`);
-  if (leftOut.length > 0) log.line('warning', `${path}: records of ${leftOut.join(', ')} were left out`);
+  if (leftOut.length > 0) log.line('warning', `${path}: skipped the records of these commands, which do not change keys: ${leftOut.join(', ')}`);
 }
 
 function secondsSince(begunMs: number): string {

@@ -27,7 +27,7 @@ export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
 
 /** Loads the files of a Redis server into memory (step 1). */
 export async function loadRedisData(data: RedisData, rules: TakeoverRules, loaders: Loaders): Promise<LoadTotals> {
-  loaders.log.line('notice', `Taking over the data of ${data.what}`);
+  loaders.log.line('notice', `Importing Redis data from ${data.what}`);
   const { loadTruncated, failureStops, checksSums } = rules;
   const total: LoadTotals = { keys: 0, expired: 0 };
   let redisVersion = 0;

@@ -17,7 +17,7 @@ const SUM_BLOCK_BYTES = 1024 * 1024;
 export const SIGNATURE_BYTES = 9;
 const CHECKSUM_BYTES = 8;
 const ADVICE_FOR_DAMAGE = 'Take another copy of the file, or a backup.';
-const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} With the setting rdbchecksum no it is loaded without this check.`;
+const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} To load the file without verifying its checksum, set rdbchecksum no.`;
 /** The first RDB version that has a checksum. */
 const CHECKSUM_SINCE = 5;
 

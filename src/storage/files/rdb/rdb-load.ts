@@ -93,9 +93,9 @@ export class FileTooLargeError extends Error {
   constructor(
     path: string,
     offset: number,
-    advice = 'A shard can take as much as the machine has, at most 64 GiB: use more shards.',
+    advice = 'A shard can use as much memory as the machine has, up to 64 GiB. If that limit was reached, use more shards.',
   ) {
-    super(`${path}: the memory is full at byte ${offset}. ${advice}`);
+    super(`${path}: out of memory while loading, at byte ${offset}. ${advice}`);
   }
 }
 

@@ -32,7 +32,7 @@ export class EntryTooLargeError extends DamageError {
 /** Thrown if the transfer is interrupted before the end of the snapshot. */
 export class PipeCutError extends DamageError {
   constructor(offset: number) {
-    super(NAME, offset, 'the rest did not come', '', 'ends');
+    super(NAME, offset, 'the transfer was interrupted', '', 'ends');
   }
 }
 
@@ -114,7 +114,7 @@ export class RdbPipeReader extends RdbInput {
   endsHere(): boolean {
     this.moveTo(this.buf);
     if (this.end === 0) this.receive();
-    if (this.end > 0) throw this.damage('bytes follow its end');
+    if (this.end > 0) throw this.damage('unexpected bytes follow its end');
     return this.hasAll;
   }
 }

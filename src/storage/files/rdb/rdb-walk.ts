@@ -16,7 +16,7 @@ import {
 } from '../../keyspace/rdb/rdb-unknown.ts';
 import type { RdbInput } from './rdb-input.ts';
 
-const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename it on the server that wrote the file.`;
+const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename the key on the server that wrote the file.`;
 const ADVICE_FOR_MOVES = 'Save again on the server that wrote the file, after the slots have been moved.';
 
 /** A key that was skipped because Skein does not support its type. */

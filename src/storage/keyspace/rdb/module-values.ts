@@ -53,7 +53,7 @@ export function writeNumberPart(out: RdbWriter, n: number): void {
 /** Reads the kind of the next part, and throws DamagedRdbError if it is not `kind`. */
 export function expectPart(from: RdbReader, kind: keyof typeof MODULE_PART): void {
   if (from.length() !== MODULE_PART[kind])
-    throw new DamagedRdbError(`the value of a module lacks a part of the kind ${kind}`);
+    throw new DamagedRdbError(`a module value lacks an expected ${kind} field`);
 }
 
 /** Reads what `writeNumberPart` writes. Throws DamagedRdbError. */
@@ -68,7 +68,7 @@ export function readNumberPart(from: RdbReader): number {
  */
 export function* readStringPart(from: RdbReader, maxBytes: number): Generator<void, Buffer> {
   const checked = (bytes: number): number => {
-    if (bytes > maxBytes) throw new DamagedRdbError('the value of a module has a part that is too long');
+    if (bytes > maxBytes) throw new DamagedRdbError('a module value contains a string that is too long');
     return bytes;
   };
   expectPart(from, 'string');

@@ -81,7 +81,7 @@ export function skipModuleParts(from: RdbReader): void {
         from.skipString();
         break;
       default:
-        throw new DamagedRdbError(`the data of a module has an unknown part ${part}`);
+        throw new DamagedRdbError(`module data contains a field of unknown kind ${part}`);
     }
   }
 }

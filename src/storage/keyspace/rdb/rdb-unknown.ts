@@ -14,18 +14,18 @@ export class UnknownRdbError extends DamagedRdbError {
 
 /** An AOF of plain commands can be loaded even if the server's RDB format is too new. */
 export const ADVICE_FOR_NEWER_FILES =
-  'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
-  'BGREWRITEAOF), then start Skein with its append-only files. Or copy the keys from it while it runs ' +
+  'Have the server that wrote it write an AOF of commands (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
+  'BGREWRITEAOF), then start Skein with its append-only files. Or copy the keys from the running server ' +
   '(docs/guide/moving.md).';
 export const ADVICE_FOR_STRICT_CHECK =
-  'With `rdb-version-check relaxed` it is loaded if all its opcodes and types are known.';
+  'With `rdb-version-check relaxed`, the data is loaded if all its opcodes and types are known.';
 export const ADVICE_FOR_MODULES =
   'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
 const ADVICE_FOR_OPCODES =
   'Redis Enterprise and newer servers write opcodes of their own. If such a server wrote the file, copy the keys from ' +
   'it while it runs (docs/guide/moving.md). Otherwise take another copy of the file, or a backup.';
-export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
-const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
+export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which skips such keys and lists them in the log.';
+const ADVICE_FOR_FOREIGN_VALUES = `Skein does not support this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 
 /**
  * Thrown for a value of a known type that uses something Skein does not support. The reader is positioned at the start
@@ -62,7 +62,7 @@ export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never
   if (rdbType === RDB_TYPE.array)
     throw new UnknownRdbError(`a value of the type array${whose}`, ADVICE_FOR_FOREIGN_VALUES);
   const form = rdbType < VALKEY_FORM ? `${rdbType}` : `${rdbType - VALKEY_FORM} of Valkey`;
-  throw new UnknownRdbError(`values of form ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
+  throw new UnknownRdbError(`values of RDB type ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
 }
 
 /**

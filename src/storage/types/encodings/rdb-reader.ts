@@ -104,7 +104,7 @@ export class RdbReader {
       this.pos += 4;
       return this.buf.readUInt32BE(this.pos - 4);
     }
-    if (first !== 0x81) throw new DamagedRdbError(`byte ${first} begins no length`);
+    if (first !== 0x81) throw new DamagedRdbError(`invalid length encoding (first byte ${first})`);
     const big = this.unsigned64();
     return Number(big);
   }
@@ -160,7 +160,7 @@ export class RdbReader {
   }
 
   private integerString(form: number): void {
-    if (form > 2) throw new DamagedRdbError(`no form of string has the number ${form}`);
+    if (form > 2) throw new DamagedRdbError(`unknown string encoding ${form}`);
     const bytes = 1 << form;
     this.need(bytes);
     const value = this.buf.readIntLE(this.pos, bytes);
@@ -175,7 +175,7 @@ export class RdbReader {
     this.needPacked(packed, length);
     if (this.expanded.length < length) this.expanded = newBuffer(length);
     if (!lzfExpand(this.buf, this.pos, this.pos + packed, this.expanded, length))
-      throw new DamagedRdbError('a packed string is damaged');
+      throw new DamagedRdbError('an LZF-compressed string is damaged');
     this.pos += packed;
     this.sBuf = this.expanded;
     this.sStart = 0;
@@ -190,7 +190,7 @@ export class RdbReader {
   private needPacked(packed: number, length: number): void {
     // LZF expands 3 bytes to at most 264.
     if (length > MAX_STRING_BYTES || length > packed * 88 + 264)
-      throw new DamagedRdbError('a packed string is too long');
+      throw new DamagedRdbError('an LZF-compressed string is too long');
     this.need(packed);
   }
 
@@ -226,7 +226,7 @@ export class RdbReader {
     const expansion = new LzfExpansion(this.buf, this.pos, end, to, to.length);
     while (this.pos < end) {
       if (!expansion.runUntil(Math.min(this.pos + PACKED_PART_BYTES, end)))
-        throw new DamagedRdbError('a packed string is damaged');
+        throw new DamagedRdbError('an LZF-compressed string is damaged');
       this.pos = expansion.pos;
       yield;
     }
@@ -262,7 +262,7 @@ export class RdbReader {
     const length = this.lengthOrForm();
     if (!this.isSpecial) return this.skip(length);
     if (length < PACKED) return this.skip(1 << length);
-    if (length > PACKED) throw new DamagedRdbError(`no form of string has the number ${length}`);
+    if (length > PACKED) throw new DamagedRdbError(`unknown string encoding ${length}`);
     const packed = this.length();
     this.length();
     this.skip(packed);

@@ -301,7 +301,7 @@ export class Sets implements ValueKind {
     let root = integers.create();
     for (let more = ownCursor.open(this, from, encoding); more; more = ownCursor.next()) {
       if (!integers.probeText(ownCursor.mBuf, ownCursor.mStart, ownCursor.mEnd) || integers.find(root))
-        throw new Error('set: a member is no integer');
+        throw new Error('set: a member is not an integer or is duplicated');
       root = integers.add(root);
     }
     while (this.releaseStep(from, encoding, 1024));
@@ -398,7 +398,7 @@ export class Sets implements ValueKind {
     this.table.check(root);
     for (let more = ownCursor.open(this, root, encoding); more; more = ownCursor.next())
       if (!this.has(root, encoding, ownCursor.mBuf, ownCursor.mStart, ownCursor.mEnd))
-        throw new Error('set: a member is not found');
+        throw new Error('set: a lookup does not find a stored member');
   }
 }
 

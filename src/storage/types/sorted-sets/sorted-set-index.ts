@@ -319,7 +319,7 @@ export class SortedSetIndex implements TieBreak {
       const start = this.memberStart(entry);
       const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
       if (this.scoreOf(entry) !== key)
-        throw new Error(`sorted set: an entry of score ${this.scoreOf(entry)} at ${key}`);
+        throw new Error(`sorted set: an entry with score ${this.scoreOf(entry)} is under tree key ${key}`);
       if (this.find(root, buf, start, start + this.memberBytes(entry)) !== entry)
         throw new Error('sorted set: a member of the tree is not in the table');
       if (last !== 0 && this.scoreOf(last) === key) {

@@ -31,7 +31,7 @@ export class PendingByTime {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
     if (this.tree.remove(root, this.entries.timeKey(entry)) !== entry)
-      throw new Error('stream: a pending entry is missing in the order of time');
+      throw new Error('stream: a pending entry is missing from the delivery time index');
   }
 
   /** Replaces an entry in the tree with its relocated copy `entry`. The old block must still be readable. */
@@ -72,8 +72,8 @@ export class PendingByTime {
   /** Throws if the tree is damaged, or does not have `count` entries. */
   check(root: number, count: number): void {
     this.tree.check(root, (key, entry) => {
-      if (this.entries.timeKey(entry) !== key) throw new Error('stream: a pending entry under another time');
+      if (this.entries.timeKey(entry) !== key) throw new Error('stream: a pending entry is indexed under the wrong delivery time');
     });
-    if (this.tree.count(root) !== count) throw new Error('stream: the order of time is not complete');
+    if (this.tree.count(root) !== count) throw new Error('stream: the delivery time index has the wrong number of entries');
   }
 }

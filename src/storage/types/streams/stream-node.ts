@@ -28,7 +28,7 @@ const END = 0xff;
 const MANY = 65535;
 const SLACK_BYTES = 8;
 /**
- * `shrinkFull` leaves a node in its block if the unused space is at most a sixteenth (1 >> SETTLED_SHIFT) of the needed
+ * `shrinkFull` leaves a node in its block if the unused space is at most a sixteenth (2^-SETTLED_SHIFT) of the needed
  * size.
  */
 const SETTLED_SHIFT = 4;

@@ -343,7 +343,7 @@ export class Streams implements ValueKind {
   greatestId(root: number, id: StreamId): void {
     if (this.length(root) === 0) return id.setZero();
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, true);
-    if (!this.cursor.next()) throw new Error('stream: it has a length but no entry');
+    if (!this.cursor.next()) throw new Error('stream: the length is not 0, but there is no entry');
     id.copy(this.cursor.id);
   }
 
@@ -563,7 +563,7 @@ export class Streams implements ValueKind {
       nodes.check(node);
       nodes.openMaster(node);
       nodes.firstId(node, this.id);
-      if (this.id.treeKey() !== key) throw new Error('stream: a node under another key');
+      if (this.id.treeKey() !== key) throw new Error('stream: the tree key of a node does not match its first id');
       if (nodes.live + nodes.deleted < 1) throw new Error('stream: a node without entries');
       length += nodes.live;
     });
@@ -572,14 +572,14 @@ export class Streams implements ValueKind {
     this.id.setZero();
     for (let seen = 0; cursor.next(); seen++) {
       this.loadId(root, STREAM_FIRST_ID, this.other);
-      if (seen === 0 && cursor.id.compare(this.other) !== 0) throw new Error('stream: another first id');
+      if (seen === 0 && cursor.id.compare(this.other) !== 0) throw new Error('stream: the stored first id is not the id of the first entry');
       if (cursor.id.compare(this.id) <= 0) throw new Error('stream: ids out of order');
       this.id.copy(cursor.id);
       length--;
     }
     if (length !== 0) throw new Error(`stream: the cursor misses ${length} entries`);
     this.loadId(root, STREAM_LAST_ID, this.other);
-    if (this.id.compare(this.other) > 0) throw new Error('stream: an id beyond the last one');
+    if (this.id.compare(this.other) > 0) throw new Error('stream: an entry has an id greater than the stored last id');
     if (this.groupsOf(root) !== 0) this.groups.check(this.groupsOf(root));
     if (this.producersOf(root) !== 0) this.producers.check(this.producersOf(root));
   }

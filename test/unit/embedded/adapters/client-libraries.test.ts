@@ -45,7 +45,7 @@ test('ioredis ends if it is disconnected at once, or if the server has ended', a
   const client = new Redis5({ ...ioredisOptions(other), retryStrategy: () => 1 });
   await client.ping();
   const [[error]] = await Promise.all([once(client, 'error'), other.close()]);
-  expect(error.message).toBe('The server has ended');
+  expect(error.message).toBe('The server is closed');
 });
 
 test.each([

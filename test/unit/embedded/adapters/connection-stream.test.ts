@@ -141,6 +141,6 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     const stream = other.connect();
     await ask(stream, 'PING');
     await Promise.all([once(stream, 'close'), other.close()]);
-    expect(() => other.connect()).toThrow('The server has ended');
+    expect(() => other.connect()).toThrow('The server is closed');
   });
 });

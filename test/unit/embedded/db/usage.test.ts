@@ -51,7 +51,7 @@ test.each([
   ["db.json.set('j', '$', 1)", 'Use jsonSet(key, path, value'],
   ["db.subscribe('c', fn)", 'Use db.async.subscribe(channels)'],
   ['db.pipeline()', 'Use db.multi()'],
-  ["db.configGet('maxmemory')", "Use db.call('CONFIG', 'GET', ...words)"],
+  ["db.configGet('maxmemory')", "Use db.call('CONFIG', 'GET', ...args)"],
 ])('%s', async (call, advice) => {
   await expect(run(call)).rejects.toMatchObject({
     code: 'SKEIN_INVALID_ARGUMENT',

@@ -70,7 +70,7 @@ describe('users', () => {
     expect(other.find('alice')).toBe(alice);
     expect(alice.isUnrestricted).toBe(true);
     expect(gone.selectors[0].text).toBe('resetchannels -@all');
-    expect(one.set('big', [`~${'x'.repeat(5000)}`])?.message).toBe('There is no room for more users');
+    expect(one.set('big', [`~${'x'.repeat(5000)}`])?.message).toBe('The memory limit for ACL users has been reached');
     expect(names(one)).toEqual(['alice', 'bob', 'default']);
   });
 

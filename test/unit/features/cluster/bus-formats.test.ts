@@ -125,7 +125,7 @@ vars currentEpoch 6 lastVoteEpoch 5\n\n\n`;
     ['10-20', '5-20', 'two owners'],
     ['fail?', 'odd', 'unknown flag'],
     ['myself,', '', 'myself'],
-    [B, A, 'two lines'],
+    [B, A, 'listed twice'],
     [/vars.*/, '', 'is missing'],
   ])('with %s changed to "%s" it is rejected', (good, bad, reason) => {
     expect(() => parseNodesConf(text.replace(good, bad), false)).toThrow(reason);

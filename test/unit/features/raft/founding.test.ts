@@ -42,13 +42,13 @@ describe('founding', () => {
   test.each([
     ['timeout', SILENT],
     ['no peer answers as a member', { kind: 'silent', reason: 'WRONGPASS' } as const],
-    ['other raft-peers', waiting(3, 'c', { peers: list('abd') })],
+    ['different raft-peers', waiting(3, 'c', { peers: list('abd') })],
     ['another entry', b],
     ['not found itself', waiting(3, 'c', { address: null })],
     ['has data', waiting(3, 'c', { hasData: true })],
     ['no leader', member({ members: { nodes: [voter(7, 'c')] }, leader: undefined })],
     ['founder is lost', member({ members: { nodes: [] }, leader: undefined })],
-    ['no entry of this list', member({ peers: list('xyz'), members: { nodes: [voter(7, 'x')] } })],
+    ['shares no entry with this list', member({ peers: list('xyz'), members: { nodes: [voter(7, 'x')] } })],
   ])('the first peer waits: %s', (reason, third) => {
     expect(round(node(1), a, b, third)).toEqual({ kind: 'wait', reason: expect.stringContaining(reason) });
   });

@@ -114,7 +114,7 @@ test('a user with rules that this member cannot read is switched off', () => {
   const { lines } = listOf(3, { default: '>one' });
   member.adopt({ revision: 3, lines: [...lines, ['bob', 'on nopass ~* +@all -nosuchcommand']] });
   expect(users.find('bob')).toMatchObject({ isOn: false, isUnrestricted: false });
-  expect(directory.warnings.at(-1)).toContain('bob is switched off');
+  expect(directory.warnings.at(-1)).toContain('bob is disabled');
 });
 
 /** Returns the directory of a member whose group began with `configuration`, and then went through `lists`. */

@@ -87,7 +87,7 @@ describe('queries', () => {
     ['FT.CREATE x FILTER a SCHEMA a TEXT', /not supported/],
     ['FT.CREATE x SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 4000000000 DISTANCE_METRIC L2', /DIM/],
     ['FT.ALTER i SCHEMA ADD name TAG', /Duplicate field/],
-    ['FT.PROFILE i SEARCH QUERY a', /does not have this part/],
+    ['FT.PROFILE i SEARCH QUERY a', /does not implement this search command/],
   ])('%s is refused', (line, error) => expect(server.line(line)).toMatch(error));
 
   test('no query ends the process', () => {

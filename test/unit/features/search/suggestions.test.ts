@@ -57,7 +57,7 @@ test.each<readonly [string, RegExp]>([
   ['FT.SUGADD a b nan', /invalid score/],
   ['FT.SUGADD a a -inf INCR', /not a number/],
   ['FT.SUGADD a b 1 PAYLOAD', /syntax/],
-  ['FT.SUGADD a b\0c 1', /no byte 0/],
+  ['FT.SUGADD a b\0c 1', /no NUL byte/],
   [`FT.SUGADD a ${'b'.repeat(1025)} 1`, /at most 1024 bytes/],
   ['FT.SUGGET a b MAX 0', /positive/],
   ['FT.SUGGET a b TRIM', /syntax/],

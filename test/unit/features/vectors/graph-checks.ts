@@ -11,7 +11,7 @@ export function randomNumbers(state = 1): () => number {
   return () => (state = (Math.imul(state, 1664525) + 1013904223) | 0) / 2 ** 31;
 }
 
-/** Returns a generator of float32 vectors that are clustered around 50 centers. `offset` is added to each component. */
+/** Returns a generator of float32 vectors that are clustered around 50 centres. `offset` is added to each component. */
 export function clustered(random: () => number, dimensions: number, offset = 0): () => Float64Array {
   const topics = Array.from({ length: 50 }, () => Float64Array.from({ length: dimensions }, random));
   return () => topics[Math.floor((random() + 1) * 25)].map((number) => Math.fround(offset + number + 0.7 * random()));

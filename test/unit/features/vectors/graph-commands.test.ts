@@ -47,7 +47,7 @@ describe('a vector set', () => {
     };
   }
 
-  test('is scanned until it has links, and then searched as hard as EF says', () => {
+  test('is scanned until it has links, and then searched with the given EF', () => {
     const { server, ks, add, hits, info } = filled();
     const truth = hits('TRUTH');
     expect(hits('EF', 16)).toEqual(truth);
@@ -94,7 +94,7 @@ describe('a vector set', () => {
     expect((server.call('VLINKS', 'v', 'e7') as string[][]).at(-1)).toEqual(all[7].at(-1)!.slice(1));
   });
 
-  test('counts its graph as its own memory, and gives it back', () => {
+  test('counts its graph as its own memory, and releases it', () => {
     const { server, ks, usedBytes } = filled(1024);
     const before = usedBytes();
     server.call('VADD', 'v', 'FP32', nextBlob(), 'last', 'M', 6);
@@ -219,7 +219,7 @@ describe('an index', () => {
     for (const arena of arenas) expect(new OpenGraph(arena, arena.anchor).get(GRAPH.effort)).toBe(50);
   });
 
-  test('searches as hard as the query or the field says', () => {
+  test('uses the EF_RUNTIME of the query or of the field', () => {
     const wide = recall('i', '*=>[KNN 10 @v $b EF_RUNTIME 80]');
     expect(wide).toBeGreaterThan(Math.max(0.85, recall('i', KNN) + 0.1));
     expect(recall('i', `${KNN}=>{$EF_RUNTIME: 80}`)).toBe(wide);
@@ -259,12 +259,12 @@ describe('an index', () => {
     server.call('DEL', 'new');
   });
 
-  test('sees each write at once, keeps the links of a vector that stays, and gives its memory back', () => {
+  test('sees each write at once, keeps the links of a vector that stays, and releases its memory', () => {
     for (let i = 100; i < 200; i++) server.call('HSET', `d${i}`, 'n', -i);
     const linked = Number(info('i')['hnsw_linked']);
     for (const [i, blob] of queries.entries()) server.call('HSET', `d${i + 200}`, 'v', blob);
     expect(hits('i', KNN).map(([first]) => first)).toEqual(queries.map((_, i) => `d${i + 200}`));
-    // The first rows of a shard were quantized without the center, so rewriting them changes their bytes once.
+    // The first rows of a shard were quantized without the centre, so rewriting them changes their bytes once.
     expect(linked).toBeGreaterThan(2 * COUNT - 10);
     expect(info('i')['hnsw_linked']).toBe(linked - queries.length);
     for (const name of ['i', 'flat']) server.call('FT.DROPINDEX', name);

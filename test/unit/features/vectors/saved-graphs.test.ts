@@ -76,7 +76,7 @@ function expectHealthy(table: Table): void {
 }
 
 test.each(METRICS)('a graph by %s is restored link for link, also from a graph that was restored', async (metric) => {
-  // The offset makes the rows relative to a center, which differs between the tables.
+  // The offset makes the rows relative to a centre, which differs between the tables.
   let table = linkedTable(metric, clustered(random, DIMENSIONS, 1));
   const expected = JSON.stringify(Object.entries(topologyOf(table)).sort());
   const topLayer = table.graph.topLayer();

@@ -61,7 +61,7 @@ describe('a graph', () => {
       linkAll(arena);
       const [{ linked, reached }] = checkGraphs(arena);
       expect(table.graph.backlog).toBe(0);
-      // The first rows are quantized without the center, so a large offset makes them indistinguishable.
+      // The first rows are quantized without the centre, so a large offset makes them indistinguishable.
       expect(linked).toBeGreaterThanOrEqual(2 * COUNT - (offset === 1000 ? CENTRE_SAMPLES : 0));
       expect(reached).toBeGreaterThan(metric === 'IP' ? 0.9 : 0.999);
       expect(table.recall()).toBeGreaterThan(0.95);
@@ -82,11 +82,11 @@ describe('a graph', () => {
     expect(checkGraphs(arena)[0].reached).toBeGreaterThan(0.98);
   });
 
-  test('gets better with M and with both efforts', () => {
+  test('has a higher recall with greater M, efConstruction and ef', () => {
     const recalls = [
-      { links: 4, effort: 4 },
-      { links: 4, effort: 100 },
-      { links: 16, effort: 100 },
+      { m: 4, efConstruction: 4 },
+      { m: 4, efConstruction: 100 },
+      { m: 16, efConstruction: 100 },
     ].map((options) => {
       const random = randomNumbers(7);
       const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, options);
@@ -200,7 +200,7 @@ describe('changes', () => {
     expect(table.search(query, { effort: 16 })).not.toEqual(table.truth(query));
   });
 
-  test('linkers, searches and writes can take turns anywhere, in several graphs', () => {
+  test('builders, searches and writes can interleave anywhere, in several graphs', () => {
     const [table, other] = [new Table('COSINE', undefined, 2500), new Table('L2', undefined, 1200)];
     const linkers = [new GraphLinker(rows), new GraphLinker(rows), new GraphLinker(rows)];
     const link = (): boolean => linkers.filter((linker) => linker.step(new Pace(below(60)))).length > 0;
@@ -226,7 +226,7 @@ describe('changes', () => {
     expect(table.recall()).toBeGreaterThan(0.95);
   });
 
-  test('a linker drops its work on a graph that is gone, also if another has its place', () => {
+  test('a builder abandons its job on a deleted graph, even if another graph reuses the handle', () => {
     const linker = new GraphLinker(rows);
     const { root } = new Table('L2', undefined, 1100);
     for (let i = 0; i < 500 || !linker.isBusy; i++) linker.step(new Pace(3));

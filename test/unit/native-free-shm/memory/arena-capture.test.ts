@@ -214,7 +214,7 @@ describe('a capture', () => {
     expect(other.capturing()).toBe(true);
     arena.endCapture();
     expect(other.capturing()).toBe(false);
-    expect(() => arena.endCapture()).toThrow(/no capture/);
+    expect(() => arena.endCapture()).toThrow(/without an active capture/);
     arena.willChange(handle);
     arena.release(handle);
   });

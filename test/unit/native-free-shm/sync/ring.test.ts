@@ -199,7 +199,7 @@ describe('edge cases', () => {
     expect(() => createRingMemory(512)).toThrow(RangeError);
     bench.write(1, 0);
     bench.publish();
-    expect(() => bench.reader.drain(() => bench.reader.drain(() => {}))).toThrow(/from within/);
+    expect(() => bench.reader.drain(() => bench.reader.drain(() => {}))).toThrow(/re-entrantly/);
   });
 
   test('both ends can be attached again at the current position', () => {

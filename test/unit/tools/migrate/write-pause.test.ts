@@ -26,9 +26,9 @@ test('a blocking command counts as a write only if the pause may have lapsed', a
   await vi.advanceTimersByTimeAsync(30_000);
   await pause.verify();
   vi.setSystemTime(Date.now() + 30_000);
-  await expect(pause.verify()).rejects.toThrow('has taken writes');
+  await expect(pause.verify()).rejects.toThrow('accepted writes');
   // Renewing the pause later does not undo the lapse, so the renewal also fails.
-  await expect(pause.keep()).rejects.toThrow('has taken writes');
+  await expect(pause.keep()).rejects.toThrow('accepted writes');
 });
 
 test('a source that counts no commands proves nothing', async () => {

@@ -87,7 +87,7 @@ test.each([
   const found = await search(({ workers }) => (workers === 4 ? 200 : 100), { budgetMs }, loadingMs);
   expect(found.change).toBe(1);
   expect(found.tookMs).toBeLessThanOrEqual(budgetMs);
-  expect(doubtsOf(found, goal).join()).toContain('did not suffice for: Routing, Shards, Durability');
+  expect(doubtsOf(found, goal).join()).toContain('Skipped for lack of time: Routing, Shards, Durability');
 });
 
 test.each([

@@ -35,7 +35,7 @@ test.each([
 });
 
 test.each([
-  ['cmdstat_get:calls=5', 'cmdstat_get:calls=5\r\ncmdstat_client|list:calls=9', 'no commands of applications'],
+  ['cmdstat_get:calls=5', 'cmdstat_get:calls=5\r\ncmdstat_client|list:calls=9', 'no application commands'],
   ['', 'cmdstat_blpop:calls=5', 'cannot imitate any of: blpop'],
   ['total_commands_processed:9', 'total_commands_processed:1', 'were reset'],
 ])('statistics without a workload: %j to %j', (first, last, reason) => {

@@ -148,6 +148,6 @@ function SlowDiskBanners({ info }: { info: InfoFields }) {
 }
 
 function refusalText(error: CommandError): string {
-  if (error.isForbidden) return `This user may not see the figures of the server. ${error.message}`;
+  if (error.isForbidden) return `This user is not allowed to view server statistics. ${error.message}`;
   return error.message;
 }

@@ -28,7 +28,7 @@ const FLAG_NAMES = Object.entries({
 const NUMBERS = [
   { name: 'Commands', field: 'tot-cmds', format: shortNumber },
   { name: 'Memory', field: 'tot-mem', format: shortBytes },
-  { name: 'Unsent', field: 'omem', format: shortBytes },
+  { name: 'Output buffer', field: 'omem', format: shortBytes },
   { name: 'Age', field: 'age', format: shortDuration },
   { name: 'Idle', field: 'idle', format: shortDuration },
 ];
@@ -102,7 +102,7 @@ function Columns({ order, onOrder }: { order: string; onOrder: (field: string) =
           </th>
         ))}
         <th scope="col">
-          <span class="unseen">Changes</span>
+          <span class="unseen">Actions</span>
         </th>
       </tr>
     </thead>

@@ -5,7 +5,7 @@ export function Refusal({ error }: { error: Error }) {
   const isForbidden = error instanceof CommandError && error.isForbidden;
   return (
     <p class="empty problem" role="alert">
-      {isForbidden ? 'This user has no right to do this. ' : ''}
+      {isForbidden ? 'This user does not have permission to do this. ' : ''}
       {error.message}
     </p>
   );

@@ -114,7 +114,7 @@ export class ServerApi {
         signal: AbortSignal.timeout(TIMEOUT_MS),
       });
     } catch {
-      throw new ConnectionError('The server does not answer.');
+      throw new ConnectionError('The server is not responding.');
     }
   }
 }

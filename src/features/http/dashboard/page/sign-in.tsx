@@ -52,7 +52,7 @@ export function SignIn({ failure, signIn }: SignInProps) {
         <button type="submit" class="main" disabled={isBusy}>
           Sign in
         </button>
-        <p class="quiet">Users and their rights are those of the Redis port (ACL).</p>
+        <p class="quiet">Use the same ACL user and password as for Redis clients.</p>
       </form>
     </main>
   );

@@ -47,7 +47,7 @@ test('a Raft leader shows its replicas beside its followers', () => {
   );
   expect(linesOf(groups[0].root).slice(1)).toEqual([
     'b:1, follower, node 2, up to date',
-    expect.stringMatching(/^far:2, replica, up to date, heard/),
+    expect.stringMatching(/^far:2, replica, up to date, last ack/),
   ]);
 });
 
@@ -59,7 +59,7 @@ test('a replica stands between its master and its own replicas', () => {
   expect(linesOf(replicationTopology(info, 'b').groups[0].root)).toEqual([
     'a:1, master',
     'b:2, replica, link down, offset 100',
-    'c:3, replica, 40 B behind, heard 1 s ago',
+    'c:3, replica, 40 B behind, last ack 1 s ago',
   ]);
 });
 

@@ -241,7 +241,7 @@ describe('an RDB file', () => {
   test('that does not fit into memory is rejected', () => {
     const files = write(filler(60_000), true);
     const server = new InProcess({ arenaBytes: 4 * 2 ** 20 });
-    expect(() => load(server, files, 1)).toThrow(/the memory is full at byte \d+/);
+    expect(() => load(server, files, 1)).toThrow(/out of memory while loading, at byte \d+/);
   });
 });
 

@@ -59,10 +59,10 @@ export class ConsoleLog {
 
   private async answerTo(line: string): Promise<string> {
     const words: Command | null = wordsOf(line);
-    if (words === null) throw new Error('A quote is missing, or a word goes on behind it.');
+    if (words === null) throw new Error('A quote is missing, or a closing quote is not followed by a space.');
     const name = String(words[0]).toUpperCase();
     if (NEEDS_CONNECTION.has(name)) {
-      throw new Error(`${name} has no use here: each line runs in a session of its own. Use redis-cli.`);
+      throw new Error(`${name} is not supported here, because each line runs in its own session. Use redis-cli.`);
     }
     const reply = await this.api.run(words, this.db.value);
     if (name === 'SELECT') this.db.value = Number(words[1]);

@@ -30,7 +30,7 @@ export function ConsoleView({ log }: { log: ConsoleLog }) {
   return (
     <section class="card terminal" aria-label="Console">
       <div class="log" role="log">
-        {entries.length === 0 ? <p class="empty">Commands as in redis-cli, such as SCAN 0 MATCH user:*</p> : null}
+        {entries.length === 0 ? <p class="empty">Enter commands as in redis-cli, such as SCAN 0 MATCH user:*</p> : null}
         {entries.map((entry) => (
           <Entry key={entry.id} entry={entry} />
         ))}

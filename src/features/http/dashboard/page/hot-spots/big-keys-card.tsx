@@ -24,7 +24,7 @@ export function BigKeysCard({ search }: { search: BigKeySearch }) {
         )}
       </header>
       {status === 'running' ? (
-        <progress value={state.total === 0 ? 0 : state.seen / state.total} aria-label="Keys looked at" />
+        <progress value={state.total === 0 ? 0 : state.seen / state.total} aria-label="Keys scanned" />
       ) : null}
       {error === null ? null : <Refusal error={error} />}
       {found.length > 0 ? <Sizes state={state} /> : null}
@@ -35,7 +35,7 @@ export function BigKeysCard({ search }: { search: BigKeySearch }) {
 
 function emptyText(status: BigKeysState['status']): string {
   if (status === 'done') return 'There are no keys.';
-  return 'Asks for the memory of every key. This takes about a minute for a million keys.';
+  return 'Measures the memory usage of every key. This takes about a minute per million keys.';
 }
 
 function progressText({ status, seen, total }: BigKeysState): string {

@@ -50,7 +50,7 @@ export function HotKeysCard({ api }: { api: ServerApi }) {
       {value instanceof Map ? <Report report={value} /> : null}
       {value === 'no tracking' ? (
         <p class="empty">
-          See which keys take most time and traffic. Commands are slightly slower while they are tracked.
+          See which keys use the most CPU time and network traffic. Tracking slows commands down slightly.
         </p>
       ) : null}
     </section>
@@ -103,7 +103,7 @@ function Ranking({ title, keys, total, format }: RankingProps) {
           <th scope="col" class="number">
             Sum
           </th>
-          <th scope="col">Of all keys</th>
+          <th scope="col">Share of total</th>
         </tr>
       </thead>
       <tbody>

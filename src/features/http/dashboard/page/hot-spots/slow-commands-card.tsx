@@ -39,7 +39,7 @@ export function SlowCommandsCard({ api }: { api: ServerApi }) {
       </header>
       {error === null ? null : <Refusal error={error} />}
       {value?.length === 0 ? (
-        <p class="empty">None. The setting slowlog-log-slower-than says which commands are slow.</p>
+        <p class="empty">None. The slowlog-log-slower-than setting defines the threshold.</p>
       ) : null}
       {value === null || value.length === 0 ? null : <SlowLog entries={value} />}
     </section>
@@ -53,12 +53,12 @@ function SlowLog({ entries }: { entries: readonly SlowCommand[] }) {
       <thead>
         <tr>
           <th scope="col" class="number">
-            Took
+            Duration
           </th>
           <th scope="col">Command</th>
           <th scope="col">Client</th>
           <th scope="col" class="number">
-            Ago
+            Age
           </th>
         </tr>
       </thead>

@@ -39,7 +39,7 @@ async function createKey(api: ServerApi, db: number, write: Command, ttlMs: numb
 export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => void): Action {
   return {
     title: 'Add a key',
-    fields: [{ label: 'Name' }, { label: 'Seconds to live', hint: 'Empty: the key does not expire.' }],
+    fields: [{ label: 'Name' }, { label: 'Seconds to live', hint: 'Leave empty for no expiry.' }],
     choice: {
       label: 'Type',
       fields: Object.fromEntries(Object.entries(NEW_VALUES).map(([type, { fields }]) => [type, fields])),
@@ -49,10 +49,10 @@ export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => voi
       const ttlMs = seconds.trim() === '' ? null : Math.round(Number(seconds) * 1000);
       if (text === '') throw new Error('The key needs a name.');
       if (ttlMs !== null && !(ttlMs > 0 && Number.isSafeInteger(ttlMs)))
-        throw new Error('The seconds must be a number above 0.');
+        throw new Error('The time to live must be a number above 0.');
       const name = bytesOfText(text);
       const write = NEW_VALUES[type].write(name, values.map(bytesOfText));
-      if (!(await createKey(api, db, write, ttlMs))) throw new Error('A key with this name exists already.');
+      if (!(await createKey(api, db, write, ttlMs))) throw new Error('A key with this name already exists.');
       onAdded(name);
     },
   };

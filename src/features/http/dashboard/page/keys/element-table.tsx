@@ -95,7 +95,7 @@ function Elements(props: ElementTableProps & { rows: readonly ValueRow[] }) {
           ))}
           {edit === undefined && remove === undefined ? null : (
             <th scope="col">
-              <span class="unseen">Changes</span>
+              <span class="unseen">Actions</span>
             </th>
           )}
         </tr>

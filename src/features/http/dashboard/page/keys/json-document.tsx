@@ -69,7 +69,7 @@ export function JsonDocument(shown: ShownKey) {
       </header>
       {error === null ? null : <Refusal error={error} />}
       {error === null && loaded?.text === null ? (
-        <p class="empty">{shortBytes(loaded.bytes)} is too much to show. Enter a path to see a part.</p>
+        <p class="empty">{shortBytes(loaded.bytes)} is too large to show. Enter a path to see a part.</p>
       ) : null}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls */}
       {text === null ? null : <pre tabIndex={0}>{textOfBytes(text)}</pre>}

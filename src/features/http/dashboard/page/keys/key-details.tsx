@@ -141,14 +141,14 @@ function changeExpiry({ api, db, name }: ShownKey, ttlMs: number): Action {
       {
         label: 'Seconds to live',
         value: ttlMs < 0 ? '' : String(Math.ceil(ttlMs / 1000)),
-        hint: 'Empty: the key does not expire.',
+        hint: 'Leave empty for no expiry.',
       },
     ],
     confirm: 'Change',
     run: async ([seconds]) => {
       if (seconds.trim() === '') return api.run(['PERSIST', name], db);
       // A TTL of zero or less would delete the key.
-      if (!(Number(seconds) > 0)) throw new Error('This must be a number above 0.');
+      if (!(Number(seconds) > 0)) throw new Error('The time to live must be a number above 0.');
       return api.run(['PEXPIRE', name, Math.round(Number(seconds) * 1000)], db);
     },
   };

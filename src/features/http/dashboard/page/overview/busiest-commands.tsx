@@ -27,7 +27,7 @@ export function BusiestCommands({ before, now }: { before: ServerSnapshot | null
               <th scope="col" class="number">
                 Mean time
               </th>
-              <th scope="col">Load of a core</th>
+              <th scope="col">CPU (one core)</th>
             </tr>
           </thead>
           <tbody>

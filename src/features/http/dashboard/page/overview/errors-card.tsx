@@ -14,7 +14,7 @@ export function ErrorsCard({ info }: { info: InfoFields }) {
     <section class="card" aria-labelledby="error-codes">
       <header>
         <h2 id="error-codes">Errors by code</h2>
-        <span class="quiet">since the start or CONFIG RESETSTAT</span>
+        <span class="quiet">since startup or CONFIG RESETSTAT</span>
       </header>
       <table>
         <thead>

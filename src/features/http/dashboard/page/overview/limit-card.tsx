@@ -8,7 +8,7 @@ export function LimitCard({ diagnosis }: { diagnosis: Diagnosis | null }) {
   return (
     <section class="card limit" aria-label="Diagnosis">
       <header>
-        <h2>{diagnosis?.headline ?? 'Looking for the limit…'}</h2>
+        <h2>{diagnosis?.headline ?? 'Looking for the bottleneck…'}</h2>
       </header>
       <div class="part">
         {diagnosis === null ? null : (

@@ -25,7 +25,7 @@ export function MemoryCard({ info }: { info: InfoFields }) {
   return (
     <section class="card" aria-labelledby="process-memory">
       <header>
-        <h2 id="process-memory">Memory of the process</h2>
+        <h2 id="process-memory">Process memory</h2>
       </header>
       <Part title="Resident" state={shortBytes(info.number('used_memory_rss'))}>
         {RESIDENT_PARTS.map(([name, field]) => (
@@ -46,7 +46,7 @@ function Container({ info }: { info: InfoFields }) {
   const used = info.number('container_memory_used');
   const maxData = info.number('container_max_data');
   const isFull = info.number('allocator_allocated') >= FULL_SHARE * maxData;
-  const state = isFull ? 'full: writes evict keys or are refused' : 'has room';
+  const state = isFull ? 'full: writes evict keys or are refused' : 'below the limit';
   return (
     <Part title="Container" state={state} isBad={isFull} progress={Math.min(used / limit, 1)}>
       <Fact name="Limit">{shortBytes(limit)}</Fact>

@@ -19,8 +19,8 @@ export function PersistenceCard({ now }: { now: ServerSnapshot }) {
 function Journal({ info }: { info: InfoFields }) {
   if (info.number('aof_enabled') === 0) {
     return (
-      <Part title="Journal" state="off">
-        <p class="quiet">Changes since the last snapshot are lost when the server ends.</p>
+      <Part title="AOF" state="off">
+        <p class="quiet">Changes since the last snapshot are lost if the server stops without saving.</p>
       </Part>
     );
   }
@@ -32,7 +32,7 @@ function Journal({ info }: { info: InfoFields }) {
   const state = isBroken ? 'cannot be written' : isSlow ? 'slow disk' : activity;
   return (
     <Part
-      title="Journal"
+      title="AOF"
       state={state}
       isBad={isBroken || isSlow}
       progress={isRewriting ? progressOf(info) : undefined}
@@ -58,7 +58,7 @@ function Snapshot({ info, nowMs }: { info: InfoFields; nowMs: number }) {
   const state = isSaving ? 'being written' : hasFailed ? 'last one failed' : isFirst ? 'none yet' : 'saved';
   return (
     <Part title="Snapshot" state={state} isBad={hasFailed} progress={isSaving ? progressOf(info) : undefined}>
-      <Fact name={isFirst ? 'Server started' : 'Last one'}>{shortDuration(nowMs / 1000 - savedSeconds)} ago</Fact>
+      <Fact name={isFirst ? 'Server started' : 'Last saved'}>{shortDuration(nowMs / 1000 - savedSeconds)} ago</Fact>
       <Fact name="Changes since then">{shortNumber(info.number('rdb_changes_since_last_save'))}</Fact>
     </Part>
   );

@@ -16,9 +16,9 @@ function LatchFacts({ before, now }: Snapshots) {
   return (
     <div class="part">
       <dl>
-        <Fact name="Commands per latch hold">{commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}</Fact>
-        <Fact name="Busy time lost to latches">{percent(spinning)}</Fact>
-        <Fact name="Clients waiting for latches">{shortNumber(waitingClients)}</Fact>
+        <Fact name="Commands per lock acquisition">{commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}</Fact>
+        <Fact name="Busy time lost to locks">{percent(spinning)}</Fact>
+        <Fact name="Clients waiting for locks">{shortNumber(waitingClients)}</Fact>
       </dl>
     </div>
   );
@@ -44,7 +44,7 @@ export function ShardTable({ before, now }: Snapshots) {
             </th>
             <th scope="col">Load</th>
             <th scope="col" class="number">
-              Latch waits/s
+              Lock waits/s
             </th>
           </tr>
         </thead>

@@ -26,7 +26,7 @@ export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | nu
           <h2 id="index-list">Indexes</h2>
         </header>
         {error === null ? null : <Refusal error={error} />}
-        {names?.length === 0 ? <p class="empty">No indexes. FT.CREATE makes one.</p> : null}
+        {names?.length === 0 ? <p class="empty">No indexes. Create one with FT.CREATE.</p> : null}
         {info === null || !names?.length ? null : (
           <dl class="facts">
             <Fact name="Memory">{shortBytes(info.number('search_used_memory_indexes'))}</Fact>

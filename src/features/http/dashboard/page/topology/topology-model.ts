@@ -59,7 +59,7 @@ function replicasOf(info: InfoFields): TopologyNode[] {
   const offset = info.number('master_repl_offset');
   const replicas = numbered(info, 'slave').filter(([, replica]) => 'offset' in replica);
   return replicas.map(([, replica]): TopologyNode => {
-    const facts = [byteLag(offset - Number(replica['offset'])), `heard ${shortDuration(Number(replica['lag']))} ago`];
+    const facts = [byteLag(offset - Number(replica['offset'])), `last ack ${shortDuration(Number(replica['lag']))} ago`];
     const state = replica['state'] === 'online' ? { facts } : { facts: [], problem: 'full sync' };
     return { address: `${replica['ip']}:${replica['port']}`, role: 'replica', copies: [], ...state };
   });
@@ -80,7 +80,7 @@ export function replicationTopology(info: InfoFields, host: string): Topology {
         copies: [{ ...self, role: 'replica', ...linkState(info, facts) }],
       }
     : { ...self, role: 'master', facts };
-  const note = isReplica ? 'The master knows the lag and its other replicas.' : counted(copies.length, 'replica');
+  const note = isReplica ? 'Only the master reports the lag and its other replicas.' : counted(copies.length, 'replica');
   const title = isReplica || copies.length > 0 ? 'Replication' : 'Single server';
   return { title, note, hasSlots: false, groups: [{ title: 'All keys', slots: [], root }] };
 }
@@ -89,7 +89,7 @@ function linkState(info: InfoFields, facts: readonly string[]): Pick<TopologyNod
   if (info.text('master_apply_error') !== '') return { facts, problem: 'stopped' };
   if (info.number('master_sync_in_progress') === 1) return { facts, problem: 'full sync' };
   if (info.text('master_link_status') !== 'up') return { facts, problem: 'link down' };
-  return { facts: [...facts, `heard its master ${shortDuration(info.number('master_last_io_seconds_ago'))} ago`] };
+  return { facts: [...facts, `last contact ${shortDuration(info.number('master_last_io_seconds_ago'))} ago`] };
 }
 
 // ---- Raft
@@ -99,7 +99,7 @@ export function raftTopology(info: InfoFields): Topology {
   const members = numbered(info, 'raft_member');
   const voters = members.filter(([, { voter }]) => voter === '1').length;
   const groups = numbered(info, 'raft_region').map(([number, region]) => regionGroup(info, number, region));
-  const note = `${counted(voters, 'voter')}, ${counted(groups.length, 'region')}. Only a leader knows the lag of the others, and the replicas.`;
+  const note = `${counted(voters, 'voter')}, ${counted(groups.length, 'region')}. Only a leader reports follower lag and replicas.`;
   return { title: 'Raft group', note, hasSlots: true, groups };
 }
 
@@ -159,7 +159,7 @@ export function clusterTopology(nodesText: string, shards: Reply): Topology {
         });
       return { title: `Shard ${index + 1}`, slots, root: { ...node, copies } };
     });
-  const note = `${counted(lines.length, 'node')}. The lag is as the nodes have last told each other.`;
+  const note = `${counted(lines.length, 'node')}. The lag is based on the last offsets that the nodes exchanged.`;
   return { title: 'Cluster', note, hasSlots: true, groups };
 }
 
