@@ -48,7 +48,7 @@ const VERSION_CHECK = `{
 `;
 
 /** Bundles the library and returns its files. File names are relative to dist/. */
-export async function bundleForPrograms(): Promise<BuiltFile[]> {
+export async function bundleLibraryFiles(): Promise<BuiltFile[]> {
   const subpaths = globSync('*.d.ts', { cwd: EXPORTS }).map((file) => basename(file, '.d.ts'));
   const entries = Object.fromEntries([
     [`index${INNER}`, join(PROJECT, 'src/embedded/package-entry.ts')],

@@ -10,7 +10,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
-import { bundleForPrograms } from './build-library.ts';
+import { bundleLibraryFiles } from './build-library.ts';
 import { licenses } from './build-licenses.ts';
 import { declarations } from './build-types.ts';
 import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
@@ -125,7 +125,7 @@ export function writeBundle(directory: string, files: readonly BuiltFile[]): voi
 
 /** Builds the package and replaces `directory` with the result. If the build fails, the previous contents remain. */
 async function build(directory: string): Promise<void> {
-  const files = [...(await bundle()), ...(await bundleForPrograms()), ...declarations(), licenses()];
+  const files = [...(await bundle()), ...(await bundleLibraryFiles()), ...declarations(), licenses()];
   const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
   rmSync(directory, { recursive: true, force: true });

@@ -81,8 +81,8 @@ export async function bundleServer(onBuild = (): void => {}): Promise<string> {
 /** Returns the path of the file that `require('skein-server')` loads. */
 export async function bundleLibrary(): Promise<string> {
   const directory = await cachedBuild('library', SOURCES, async (making) => {
-    const [{ writeBundle }, { bundleForPrograms }] = [await import('./build.ts'), await import('./build-library.ts')];
-    writeBundle(making, await bundleForPrograms());
+    const [{ writeBundle }, { bundleLibraryFiles }] = [await import('./build.ts'), await import('./build-library.ts')];
+    writeBundle(making, await bundleLibraryFiles());
   });
   return join(directory, 'library/index.cjs');
 }

@@ -5,7 +5,7 @@
  * unrolled loop 0.8 ns per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
 import { isArrayBuffer } from 'node:util/types';
-import { newPooledBuffer } from './system-room.ts';
+import { newPooledBuffer } from './available-memory.ts';
 
 /**
  * Size above which a private buffer is assumed to contain a single request or reply. A cached view must not keep such a

@@ -10,9 +10,9 @@
  * Invariant 1: the committed size is updated after the buffer has grown and before `reach` returns. So when a thread
  *              receives an offset through a lock, an atomic word or a message, its views cover that offset.
  */
-import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from './shared-bytes.ts';
+import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from './shared-bytes.ts';
 import { raiseWord } from './sync/word-lock.ts';
-import { HEAP_ROOM_BYTES, tableCapacity } from './system-room.ts';
+import { HEAP_HEADROOM_BYTES, tableCapacity } from './available-memory.ts';
 
 const COMMITTED = 0;
 const CAPACITY = 1;
@@ -85,8 +85,8 @@ export class GrowingMemory {
   private grow(end: number): boolean {
     if (end > this.capacityBytes) return false;
     const bytes = Math.min(2 ** Math.ceil(Math.log2(end)), this.capacityBytes);
-    const roomBytes = bytes > SMALL_BYTES ? PROCESS_ROOM_BYTES : HEAP_ROOM_BYTES;
-    if (!commitBytes(this.memory, HEAD_BYTES + bytes, bytes > UNCHECKED_BYTES ? roomBytes : 0)) return false;
+    const headroomBytes = bytes > SMALL_BYTES ? PROCESS_HEADROOM_BYTES : HEAP_HEADROOM_BYTES;
+    if (!commitBytes(this.memory, HEAD_BYTES + bytes, bytes > UNCHECKED_BYTES ? headroomBytes : 0)) return false;
     raiseWord(this.head, COMMITTED, bytes);
     return true;
   }

@@ -11,7 +11,7 @@
  * created with an explicit length.
  */
 import { performance } from 'node:perf_hooks';
-import { canCommit, isGranted } from './system-room.ts';
+import { canCommit, tryAllocate } from './available-memory.ts';
 
 /** Buffers below this size are allocated as fixed-size buffers, because zeroing them takes negligible time. */
 const MIN_BYTES = 100 * 1024;
@@ -24,12 +24,12 @@ const GAP_BYTES = 64 * 1024;
  * Memory that must remain available when the data grows, for JavaScript heaps, buffers, small tables and the snapshot
  * thread.
  */
-export const PROCESS_ROOM_BYTES = 256 * 2 ** 20;
+export const PROCESS_HEADROOM_BYTES = 256 * 2 ** 20;
 /**
  * After a failed commit, further attempts on the same buffer fail immediately for this long. Each attempt costs system
  * calls, and every command might trigger one.
  */
-const ASK_AGAIN_MS = 100;
+const COMMIT_RETRY_MS = 100;
 
 const refusedAtMs = new WeakMap<SharedArrayBuffer, number>();
 
@@ -47,11 +47,11 @@ export function reserveBytes(maxBytes: number, bytes: number): SharedArrayBuffer
  * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the OS denies the memory, or if less than
  * `headroomBytes` would remain for the rest of the process. Any thread may call it at any time.
  */
-export function commitBytes(buffer: SharedArrayBuffer, bytes: number, roomBytes: number): boolean {
+export function commitBytes(buffer: SharedArrayBuffer, bytes: number, headroomBytes: number): boolean {
   const addedBytes = bytes - buffer.byteLength;
   if (addedBytes <= 0) return true;
-  if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + ASK_AGAIN_MS) return false;
-  if (roomBytes === 0 || canCommit(addedBytes + roomBytes)) isGranted(() => buffer.grow(bytes));
+  if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + COMMIT_RETRY_MS) return false;
+  if (headroomBytes === 0 || canCommit(addedBytes + headroomBytes)) tryAllocate(() => buffer.grow(bytes));
   // Check the length instead of the result: `grow` also fails if another thread has already grown the buffer further.
   if (buffer.byteLength >= bytes) return true;
   refusedAtMs.set(buffer, performance.now());

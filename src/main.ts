@@ -4,7 +4,7 @@ import nodeModule from 'node:module';
 import type { Subcommand } from './config/settings-parser.ts';
 import { startWithNotifySocket } from './env/notify-socket.ts';
 import { THREADS_SHARE_FILES } from './env/runtime.ts';
-import { startOver } from './env/start-over.ts';
+import { reExec } from './env/re-exec.ts';
 
 const dataTools = () => import('../workers/data-tools.ts');
 /**
@@ -50,13 +50,13 @@ const compileCache = choosesCache ? privateCompileCache(env) : null;
 if (compileCache !== null) wanted['NODE_COMPILE_CACHE'] = compileCache;
 // libc may remove a variable from the environment, so a separate marker records that the process has re-executed
 // itself. Node.js's permission model can forbid execve.
-const hasStartedOver = env['SKEIN_STARTED_OVER'] === String(process.pid);
-if (typeof process.execve === 'function' && !hasStartedOver && process.permission?.has('child') !== false) {
+const hasReExecuted = env['SKEIN_STARTED_OVER'] === String(process.pid);
+if (typeof process.execve === 'function' && !hasReExecuted && process.permission?.has('child') !== false) {
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const next = { ...env, ...wanted, SKEIN_STARTED_OVER: String(process.pid) };
   const opener = startWithNotifySocket(args, env);
-  if (opener !== null) startOver(opener.path, opener.args, { ...next, ...opener.env });
-  if (Object.keys(wanted).length > 0) startOver(process.execPath, args, next);
+  if (opener !== null) reExec(opener.path, opener.args, { ...next, ...opener.env });
+  if (Object.keys(wanted).length > 0) reExec(process.execPath, args, next);
 }
 const { enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();

@@ -1,5 +1,5 @@
 /** A thread of the load generator of `skein tune`. */
 import { parentPort } from 'node:worker_threads';
-import { serveLoadOrders } from '../src/tools/tune/load-clients.ts';
+import { serveLoadRequests } from '../src/tools/tune/load-clients.ts';
 
-serveLoadOrders(parentPort!);
+serveLoadRequests(parentPort!);

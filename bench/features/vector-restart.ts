@@ -13,7 +13,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
@@ -173,7 +173,7 @@ try {
   ];
   const usual = new Map<string, { ms: number; recall: number }>();
   for (const one of contenders) if (!usual.has(one.data)) usual.set(one.data, await prepare(one));
-  const results = (await inTurns(contenders, Number(values.rounds), restart)).map((rounds, i) => ({
+  const results = (await runInterleaved(contenders, Number(values.rounds), restart)).map((rounds, i) => ({
     ...mediansOf(rounds),
     usual: usual.get(contenders[i].data)!,
   }));

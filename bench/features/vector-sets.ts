@@ -8,7 +8,7 @@
  * A run without options writes the tables in docs/guide/vector-sets.md.
  */
 import { parseArgs } from 'node:util';
-import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { ServerGroup } from '../../test/support/server-process.ts';
@@ -31,7 +31,7 @@ const PARTS = 10;
 const READERS = 16;
 const EFFORTS = [16, 24, 32, 48, 64, 100, 200, 400];
 /** Both servers have this EF by default. */
-const USUAL_EFFORT = 100;
+const DEFAULT_EF = 100;
 const TURN_MS = { warm: 1500, alone: 300, together: 600 } as const;
 const HOUR_MS = 3_600_000;
 
@@ -141,7 +141,7 @@ class Contender {
   }
 
   async speedsOfTurn(): Promise<Contender['speeds']> {
-    await this.ask(READERS, USUAL_EFFORT, TURN_MS.warm);
+    await this.ask(READERS, DEFAULT_EF, TURN_MS.warm);
     const speeds: Contender['speeds'] = [];
     for (const effort of EFFORTS) {
       const beganMs = performance.now();
@@ -155,7 +155,7 @@ class Contender {
   async replaceHalf(count: number, vectorAt: (i: number) => Buffer): Promise<void> {
     await this.write(0, count / 2, (i) => [vectorAt(count + i), `e${2 * i}`]);
     this.truth = await this.answers('TRUTH');
-    this.replacedRecall = recallOf(await this.answers(USUAL_EFFORT), this.truth);
+    this.replacedRecall = recallOf(await this.answers(DEFAULT_EF), this.truth);
   }
 }
 
@@ -166,9 +166,9 @@ async function measure(count: number, dimensions: number): Promise<Contender[]> 
   const both = [new Contender(queries), new Contender(queries)];
   await both[0].start(await bundledSkein());
   await both[1].start(peers()[0][1]);
-  await inTurns(both, PARTS, (one, part) => one.build((part * count) / PARTS, ((part + 1) * count) / PARTS, vectorAt));
+  await runInterleaved(both, PARTS, (one, part) => one.build((part * count) / PARTS, ((part + 1) * count) / PARTS, vectorAt));
   for (const one of both) await one.examine();
-  const turns = await inTurns(both, Number(values.rounds), (one) => one.speedsOfTurn());
+  const turns = await runInterleaved(both, Number(values.rounds), (one) => one.speedsOfTurn());
   for (const [i, one] of both.entries())
     one.speeds = EFFORTS.map((_, effort) => mediansOf(turns[i].map((speeds) => speeds[effort])));
   await Promise.all(both.map((one) => one.replaceHalf(count, vectorAt)));
@@ -178,7 +178,7 @@ async function measure(count: number, dimensions: number): Promise<Contender[]> 
 
 /** Queries compare Redis at its default EF with the least EF of Skein whose recall is no lower. */
 function summaryOf([skein, redis]: Contender[], count: number): string[] {
-  const usual = EFFORTS.indexOf(USUAL_EFFORT);
+  const usual = EFFORTS.indexOf(DEFAULT_EF);
   const matched = skein.recalls.findIndex((recall) => recall >= redis.recalls[usual]);
   const speedOf = (one: Contender) => one.speeds[one === skein ? matched : usual] ?? { ms: NaN, perSecond: NaN };
   const ratio = (what: string, of: (one: Contender) => number, goal = ''): string =>
@@ -187,7 +187,7 @@ function summaryOf([skein, redis]: Contender[], count: number): string[] {
     tableLine([what, of(skein).toFixed(3), of(redis).toFixed(3), '', goal]);
   return [
     tableHead(['', 'Skein', 'Redis 8.8', '× Redis', 'goal']),
-    ratio(`ms of a query, with EF ${EFFORTS[matched]} and ${USUAL_EFFORT}`, (one) => speedOf(one).ms, '≤ 1'),
+    ratio(`ms of a query, with EF ${EFFORTS[matched]} and ${DEFAULT_EF}`, (one) => speedOf(one).ms, '≤ 1'),
     ratio(`queries a second from ${READERS} clients, with the same`, (one) => speedOf(one).perSecond, '≥ 1'),
     ratio('seconds until the graph is complete', (one) => one.buildMs / 1000, '≤ 1'),
     ratio('p99 of GET meanwhile, ms', (one) => percentile(one.getMs, 0.99)),

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../build/cached-build.ts';
-import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { pauseFor } from '../../test/support/wait-until.ts';
 import { defaultStart, publishedServers, type ServerSpec } from '../support/lineup.ts';
@@ -69,7 +69,7 @@ async function addProgram(): Promise<void> {
   const all = [...peers, ...skeins];
   const about = `An empty directory, \`appendonly yes\`. Medians of ${starts} starts, after one warm-up start.`;
   page.add('', '## The standalone server', '', about, '', tableHead(['', ...all.map(({ name }) => name)]));
-  const results = (await inTurns(all, 1 + starts, startOnce)).map((runs) => mediansOf(runs.slice(1)));
+  const results = (await runInterleaved(all, 1 + starts, startOnce)).map((runs) => mediansOf(runs.slice(1)));
   for (const [title, name] of [
     ['time until ready, ms', 'readyMs'],
     ['CPU time until ready, ms', 'cpuMs'],

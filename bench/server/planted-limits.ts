@@ -15,8 +15,8 @@ import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';
 import { withServers } from '../../src/tools/tune/run-tune.ts';
 import { ask, withLink } from '../../src/tools/tune/server-questions.ts';
 import type { TrialServers } from '../../src/tools/tune/trial-servers.ts';
-import { baselineOf, type TrialSettings, usualChoices } from '../../src/tools/tune/trial-settings.ts';
-import { USUAL_WORKLOAD, type Workload } from '../../src/tools/tune/workload.ts';
+import { baselineOf, type TrialSettings, defaultChoices } from '../../src/tools/tune/trial-settings.ts';
+import { DEFAULT_WORKLOAD, type Workload } from '../../src/tools/tune/workload.ts';
 import { createKeys } from '../../src/tools/tune/workload-data.ts';
 import { print } from '../support/run-options.ts';
 
@@ -49,8 +49,8 @@ const PLANTS: readonly [kind: Limit['kind'], name: string, plant: Plant][] = [
 ];
 
 async function diagnosePlant(servers: TrialServers, generator: LoadGenerator, plant: Plant) {
-  const target = await servers.start({ ...baselineOf(usualChoices(2), 'off'), ...plant.settings });
-  const workload = { ...USUAL_WORKLOAD, ...plant.load };
+  const target = await servers.start({ ...baselineOf(defaultChoices(2), 'off'), ...plant.settings });
+  const workload = { ...DEFAULT_WORKLOAD, ...plant.load };
   if (plant.load) await createKeys(target, workload);
   const { config, repeated } = plant;
   if (config) await withLink(target, (link) => ask(link, 'CONFIG', 'SET', ...config.split(' ')));

@@ -16,7 +16,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleServer } from '../../build/cached-build.ts';
-import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { SKEIN } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
 import { waitUntil } from '../../test/support/wait-until.ts';
@@ -38,7 +38,7 @@ const servers = new ServerGroup();
 
 /** Prints a row for each figure that `once` returns. */
 async function compare(once: (hasPool: boolean) => Promise<Record<string, number>>): Promise<void> {
-  const [alone, pooled] = (await inTurns([false, true], rounds, once)).map(mediansOf);
+  const [alone, pooled] = (await runInterleaved([false, true], rounds, once)).map(mediansOf);
   for (const [name, one] of Object.entries(alone))
     console.log(`| ${name} | ${one.toFixed(2)} | ${pooled[name].toFixed(2)} | ${(one / pooled[name]).toFixed(2)} |`);
 }

@@ -7,7 +7,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { sumOf } from '../../src/tools/tune/workload.ts';
 import type { Command } from '../../test/support/resp-client.ts';
 import { cpuMicros } from '../support/compare-servers.ts';
@@ -85,8 +85,8 @@ page.add(
   tableHead(['', 'bytes per transaction', ratio, 'restart, s', ratio, 'restart CPU, s', ratio]),
 );
 await withServers(specs, {}, async (servers) => {
-  const bytes = await inTurns(servers, 1, writeJournal);
-  const restarts = (await inTurns(servers, rounds, restart)).map((runs) => mediansOf(runs));
+  const bytes = await runInterleaved(servers, 1, writeJournal);
+  const restarts = (await runInterleaved(servers, rounds, restart)).map((runs) => mediansOf(runs));
   const rows = restarts.map(({ seconds, cpuSeconds }, i) => [bytes[i][0] / transactions, seconds, cpuSeconds]);
   for (const [i, row] of rows.entries())
     page.add(tableLine([specs[i].name, ...row.flatMap((value, at) => [fixed(value), fixed(value / rows[0][at])])]));

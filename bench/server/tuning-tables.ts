@@ -15,16 +15,16 @@ import {
   MAX_SHARDS,
   MAX_WORKERS,
   type TrialSettings,
-  usualChoices,
+  defaultChoices,
 } from '../../src/tools/tune/trial-settings.ts';
 import { trialCells } from '../../src/tools/tune/tune-report.ts';
 import { GOALS } from '../../src/tools/tune/verdict.ts';
-import { USUAL_WORKLOAD, type Workload, workloadText } from '../../src/tools/tune/workload.ts';
+import { DEFAULT_WORKLOAD, type Workload, workloadText } from '../../src/tools/tune/workload.ts';
 import { conditions, fillGuide } from '../support/result-page.ts';
 import { print, tableHead, tableLine } from '../support/run-options.ts';
 
 const ROUNDS = 5;
-const baseline = baselineOf(usualChoices(availableParallelism()), 'off');
+const baseline = baselineOf(defaultChoices(availableParallelism()), 'off');
 
 function each<Name extends keyof TrialSettings>(
   name: Name,
@@ -68,7 +68,7 @@ await withServers(await bundleServer(), tmpdir(), async (servers) => {
   );
   const generator = new LoadGenerator();
   for (const [name, changes, candidates] of TABLES.filter(([name]) => new RegExp(values.only).test(name))) {
-    const workload = { ...USUAL_WORKLOAD, ...changes };
+    const workload = { ...DEFAULT_WORKLOAD, ...changes };
     const trials = await compareSettings(
       { servers, generator, workload, rounds: ROUNDS },
       candidates,

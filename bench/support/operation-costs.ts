@@ -1,5 +1,5 @@
 /** Measures what one operation of a load costs each server, after a warm-up and in alternating rounds. */
-import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { askInfo, withLink } from '../../src/tools/tune/server-questions.ts';
 import type { ServerProcess } from '../../test/support/server-process.ts';
 import type { RunningServer } from './lineup.ts';
@@ -87,7 +87,7 @@ export async function measureCosts(
     if (server.command.kind === 'stock') await counted(server);
     else warmUps.set(server, await warmUp(() => counted(server), warmWindow));
   }
-  const all = await inTurns(servers, rounds, counted);
+  const all = await runInterleaved(servers, rounds, counted);
   return all.map((runs, i) => ({
     ...mediansOf(runs),
     cpuRatio: median(runs.map(({ cpuMicros }, round) => cpuMicros / all[0][round].cpuMicros)),

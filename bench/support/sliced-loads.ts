@@ -6,7 +6,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { benchmarkArguments, type Load } from './compare-measure.ts';
 import type { Contender } from './compare-servers.ts';
 import { cpuMs } from './process-use.ts';
@@ -86,10 +86,10 @@ export async function measureInSlices<C extends Contender>(
   const loads: SlicedLoad[] = [];
   try {
     for (const one of contenders) loads.push(new SlicedLoad(one, await one.process.connect(), load, connectionOf(one)));
-    await inTurns(loads, OPENING_SLICES, (one) => one.slice());
+    await runInterleaved(loads, OPENING_SLICES, (one) => one.slice());
     const byRound: Stats[][] = [];
     while (byRound.length < rounds)
-      byRound.push((await inTurns(loads, SLICES_PER_ROUND, (one) => one.slice())).map(statsOf));
+      byRound.push((await runInterleaved(loads, SLICES_PER_ROUND, (one) => one.slice())).map(statsOf));
     return loads.map((_, i) => mediansOf(byRound.map((round) => round[i])));
   } finally {
     for (const one of loads) one.end();

@@ -1,5 +1,5 @@
 /** Measures servers in rotation, and formats the medians of their results with ratios to Redis 8.8. */
-import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
 
 type Row = readonly (string | number)[];
 
@@ -17,7 +17,7 @@ export async function alternate<S extends { readonly name: string }>(
   rounds: number,
   once: (server: S) => Promise<Stats>,
 ): Promise<[string, Stats][]> {
-  const found = await inTurns(all, rounds, async (server, round) => {
+  const found = await runInterleaved(all, rounds, async (server, round) => {
     const stats = await once(server);
     const shown = Object.entries(stats).map(([name, value]) => `${name} ${value.toFixed(2)}`);
     process.stderr.write(`${round + 1}/${rounds} ${server.name}: ${shown.join(', ')}\n`);

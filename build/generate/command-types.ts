@@ -47,7 +47,7 @@ function elementType(argument: MethodArgument): string {
 
 /**
  * Returns the TypeScript type of a block argument (a fixed group of values): a tuple or an object. Must match what
- * `partsOf` in method-words.ts accepts.
+ * `partsOf` in argument-encoding.ts accepts.
  */
 function blockType(block: MethodArgument): string {
   const parts = block.arguments!.map((one) => `${propertyOf(one)}: ${elementType(one)}`);

@@ -3,7 +3,7 @@ import type { Setting } from '../../src/config/setting.ts';
 import { EnumCodec, IntegerCodec, YesNoCodec } from '../../src/config/settings-codec.ts';
 import { SETTING_THEMES, type SettingName } from '../../src/config/settings-table.ts';
 import { fromByteString } from '../../src/config/settings-words.ts';
-import { isForRaft, settingsOf, WITHOUT_MEANING } from '../../src/embedded/server-options.ts';
+import { isForRaft, settingsOf, UNSUPPORTED_WHEN_EMBEDDED } from '../../src/embedded/server-options.ts';
 
 /** The cluster settings that an embedded server supports. All others require cluster mode, which it cannot enable. */
 const WITHOUT_BUS = /^cluster-(ports|slot-stats-enabled|preferred-endpoint-type|announce-(ip|hostname|port|tls-port))$/;
@@ -53,7 +53,7 @@ function describe(setting: Setting<SettingName>): string {
  */
 function isOffered({ name, implemented, isHidden }: Setting): boolean {
   if (name.startsWith('cluster-') && !WITHOUT_BUS.test(name)) return false;
-  return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name) && !isForRaft(name);
+  return implemented === true && isHidden !== true && !UNSUPPORTED_WHEN_EMBEDDED.includes(name) && !isForRaft(name);
 }
 
 /** Returns the whole source text of server-settings.ts. */

@@ -195,7 +195,7 @@ export abstract class ChainAppender {
    * nothing.
    */
   protected hasBlocksFor(bytes: number): boolean {
-    return this.pool.hasRoomForLogs(bytes, pagesOf(this.blockBytes));
+    return this.pool.hasCapacityForLogs(bytes, pagesOf(this.blockBytes));
   }
 
   /**

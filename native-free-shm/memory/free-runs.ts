@@ -89,7 +89,7 @@ export class FreeRuns {
   }
 
   /** Returns a lower bound on the total number of pages that repeated calls of `take(pages)` can allocate. */
-  pagesInPieces(pages: number): number {
+  pagesInChunks(pages: number): number {
     let sum = 0;
     for (let bin = binOf(pages); bin < BINS; bin++)
       sum += Math.max(this.ctl[CTL_BIN_PAGES + bin] - this.ctl[CTL_BIN_RUNS + bin] * (pages - 1), 0);
@@ -127,10 +127,10 @@ export class FreeRuns {
 
   /** Returns true if a run of this list is directly adjacent to the `pages` pages that start at `page`. */
   touches(page: number, pages: number): boolean {
-    return this.runBefore(page) !== 0 || this.beginsBehind(page + pages - 1);
+    return this.runBefore(page) !== 0 || this.beginsAfter(page + pages - 1);
   }
 
-  private beginsBehind(page: number): boolean {
+  private beginsAfter(page: number): boolean {
     return !this.table.isLast(page) && (this.table.get(page + 1, META) & KIND_MASK) === this.kind;
   }
 
@@ -159,10 +159,10 @@ export class FreeRuns {
       pages += page - before;
       page = before;
     }
-    const behind = page + pages;
-    if (this.beginsBehind(behind - 1)) {
-      const length = this.lengthOf(behind);
-      this.unlink(behind, length);
+    const after = page + pages;
+    if (this.beginsAfter(after - 1)) {
+      const length = this.lengthOf(after);
+      this.unlink(after, length);
       pages += length;
     }
     this.link(page, pages);

@@ -203,11 +203,11 @@ export class PagePool {
    * Returns true if logs can currently allocate `bytes` in blocks of `pages` pages, opening segments if necessary.
    * Unlike `setAside`, it reserves nothing.
    */
-  hasRoomForLogs(bytes: number, pages: number): boolean {
+  hasCapacityForLogs(bytes: number, pages: number): boolean {
     const lists = [this.dirty, this.clean, this.spare];
-    const countPages = () => lists.reduce((sum, list) => sum + list.pagesInPieces(pages), 0);
-    const hasRoom = () => underWordLock(this.ctl, LOCK, countPages) * PAGE_BYTES >= bytes;
-    return hasRoom() || (bytes <= this.sizes().freeBytes && this.openUntil(hasRoom, () => pages));
+    const countPages = () => lists.reduce((sum, list) => sum + list.pagesInChunks(pages), 0);
+    const hasCapacity = () => underWordLock(this.ctl, LOCK, countPages) * PAGE_BYTES >= bytes;
+    return hasCapacity() || (bytes <= this.sizes().freeBytes && this.openUntil(hasCapacity, () => pages));
   }
 
   private takeData(pages: number, mayEndTightness: boolean): number {

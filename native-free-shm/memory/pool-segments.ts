@@ -12,8 +12,8 @@
  * Invariant 2: before a data segment is opened, spare pages are opened up to a quarter of the data pages, if the pool
  *              has that many. So the spare pages are already committed when the OS runs out of memory.
  */
-import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
-import { HEAP_ROOM_BYTES } from '../system-room.ts';
+import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
+import { HEAP_HEADROOM_BYTES } from '../available-memory.ts';
 import {
   MAX_SEGMENTS,
   PAGE_BYTES,
@@ -171,7 +171,7 @@ export class PoolSegments {
     const { words, memory } = this;
     const pages = memory.segmentPages[buffer];
     const count = buffer >= memory.firstSpare ? SPARE_PAGES : DATA_PAGES;
-    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), this.roomToLeave(words[count] + pages))) return false;
+    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), this.requiredHeadroom(words[count] + pages))) return false;
     const segment = words[OPEN];
     words[BUFFERS + segment] = buffer;
     words[count] += pages;
@@ -182,12 +182,12 @@ export class PoolSegments {
   }
 
   /** Returns how many bytes must remain available to the process when the open data or spare pages grow to `pages`. */
-  private roomToLeave(pages: number): number {
-    if (pages * PAGE_BYTES > FIRST_SEGMENT_BYTES) return PROCESS_ROOM_BYTES;
+  private requiredHeadroom(pages: number): number {
+    if (pages * PAGE_BYTES > FIRST_SEGMENT_BYTES) return PROCESS_HEADROOM_BYTES;
     // The pool with spare pages stores the keys, and the server is useless without its first segments, so they need no
     // headroom. Other pools store tables, some of them one per shard, whose first segments together could leave no
     // memory for the JavaScript heap.
-    return this.maxSparePages > 0 ? 0 : HEAP_ROOM_BYTES;
+    return this.maxSparePages > 0 ? 0 : HEAP_HEADROOM_BYTES;
   }
 
   private addViews(buffer: number): void {

@@ -23,7 +23,7 @@ import { BlockView } from './block-view.ts';
 import type { CaptureSink } from './capture.ts';
 import { granulesOf, type SnapshotMemoryGauge } from './snapshot-memory-gauge.ts';
 
-const NOTE_BYTES = 16;
+const ENTRY_BYTES = 16;
 const KEY_AT = 12;
 const KEY_BYTES = 4;
 const HELD = 1 << 24;
@@ -35,7 +35,7 @@ const HELD_BY_OTHERS = 3;
 const REQUESTED_GRANULES = 4;
 const HAS_GIVEN_UP = 5;
 /** Bytes to reserve in addition to a block copy, for its entry and for growth of the hash table. */
-const NOTE_CAPACITY_BYTES = 512 * 1024;
+const ENTRY_CAPACITY_BYTES = 512 * 1024;
 
 export interface CopyOnWriteMemory {
   store: ArenaMemory;
@@ -147,7 +147,7 @@ export class CopyOnWriteStore implements CaptureSink {
    */
   clear(budget: number): boolean {
     if (this.words[0] === 0) return false;
-    const more = this.table.releaseStep(this.words[0], budget, this.releaseNote);
+    const more = this.table.releaseStep(this.words[0], budget, this.releaseEntry);
     if (!more) {
       this.words[0] = 0;
       this.counts[0] = 0;
@@ -165,15 +165,15 @@ export class CopyOnWriteStore implements CaptureSink {
     this.gauge.add(granules - reported);
   }
 
-  private readonly releaseNote = (note: number): void => {
-    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
-    const w = (note & OFFSET_MASK) << 2;
+  private readonly releaseEntry = (entry: number): void => {
+    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
+    const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + 1] & HELD) !== 0) {
       this.counts[0] -= this.live.blockBytes(i32[w + 3]);
       this.live.releaseHeld(i32[w + 3]);
     }
     if (i32[w + 2] !== 0) this.store.release(i32[w + 2]);
-    this.store.release(note);
+    this.store.release(entry);
   };
 
   /** Returns the bytes that the snapshot uses: copies, table entries, and blocks whose release is deferred. */
@@ -194,7 +194,7 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.words[0] !== 0;
   }
 
-  noteOf(handle: number): number {
+  entryOf(handle: number): number {
     if (this.words[0] === 0) return 0;
     this.key.writeInt32LE(handle, 0);
     return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
@@ -202,35 +202,35 @@ export class CopyOnWriteStore implements CaptureSink {
 
   /** Returns the store handle of the block's copy, or 0 if the live block still has its old contents. */
   copyOf(handle: number): number {
-    const note = this.noteOf(handle);
-    return note === 0 ? 0 : this.store.i32[note >>> SEGMENT_SHIFT][((note & OFFSET_MASK) << 2) + 2];
+    const entry = this.entryOf(handle);
+    return entry === 0 ? 0 : this.store.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 2];
   }
 
-  private addNote(handle: number, flags: number, copy: number): void {
-    const note = this.store.allocate(NOTE_BYTES);
-    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
-    const w = (note & OFFSET_MASK) << 2;
+  private addEntry(handle: number, flags: number, copy: number): void {
+    const entry = this.store.allocate(ENTRY_BYTES);
+    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
+    const w = (entry & OFFSET_MASK) << 2;
     const hash = hashOfHandle(handle);
     i32[w] = hash;
     i32[w + 1] = KEY_BYTES | flags;
     i32[w + 2] = copy;
     i32[w + 3] = handle;
-    this.table.insert(this.words[0], hash, note);
+    this.table.insert(this.words[0], hash, entry);
   }
 
   // ---- CaptureSink
 
   allocated(handle: number): void {
-    if (this.noteOf(handle) !== 0 || !this.reserve(0)) return;
-    this.addNote(handle, 0, 0);
+    if (this.entryOf(handle) !== 0 || !this.reserve(0)) return;
+    this.addEntry(handle, 0, 0);
     this.countKept();
   }
 
   changing(handle: number, buf: Buffer, start: number, bytes: number): void {
-    if (this.noteOf(handle) !== 0 || !this.reserve(bytes)) return;
+    if (this.entryOf(handle) !== 0 || !this.reserve(bytes)) return;
     const copy = this.store.allocate(bytes);
     buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
-    this.addNote(handle, 0, copy);
+    this.addEntry(handle, 0, copy);
     this.countKept();
   }
 
@@ -239,20 +239,20 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   releasing(handle: number, _buf: Buffer, _start: number, bytes: number): boolean {
-    const note = this.noteOf(handle);
-    if (note === 0) {
+    const entry = this.entryOf(handle);
+    if (entry === 0) {
       if (!this.reserve(0)) return false;
-      this.addNote(handle, HELD, 0);
+      this.addEntry(handle, HELD, 0);
       this.counts[0] += bytes;
       this.countKept();
       return true;
     }
-    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
-    const w = (note & OFFSET_MASK) << 2;
+    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
+    const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + 1] & HELD) !== 0) throw new Error(`snapshot: block ${handle} is released twice`);
     if (i32[w + 2] === 0) {
-      this.table.remove(this.words[0], i32[w], note);
-      this.store.release(note);
+      this.table.remove(this.words[0], i32[w], entry);
+      this.store.release(entry);
     }
     return false;
   }
@@ -262,7 +262,7 @@ export class CopyOnWriteStore implements CaptureSink {
    * false. Writes are throttled long before that, unless a single block is too large.
    */
   private reserve(bytes: number): boolean {
-    if (!this.hasGivenUp && !this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) this.counts[HAS_GIVEN_UP] = 1;
+    if (!this.hasGivenUp && !this.store.reserve(bytes + ENTRY_CAPACITY_BYTES)) this.counts[HAS_GIVEN_UP] = 1;
     return !this.hasGivenUp;
   }
 

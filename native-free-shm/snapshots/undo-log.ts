@@ -31,16 +31,16 @@ const FRESH = 1;
 const OLD = 2;
 const HELD = 4;
 const LINE = 8;
-const FIRST_NOTES = 64;
+const FIRST_ENTRIES = 64;
 const FIRST_COPIES = 4096;
 const LINE_BYTES = 64;
 /** The size of one entry, summed over all parallel arrays. */
-const NOTE_BYTES = 41;
+const ENTRY_BYTES = 41;
 /** Blocks up to this size are copied whole, even if only a part changes. */
 const SHORT_BYTES = 256;
 const LONG_BYTES = 64 * 1024;
 /** Arrays that have grown beyond these sizes are discarded instead of being reused for the next script. */
-const KEPT_NOTES = 1 << 14;
+const KEPT_ENTRIES = 1 << 14;
 const KEPT_COPIES = 1 << 20;
 
 /**
@@ -69,13 +69,13 @@ export class UndoLog implements CaptureSink {
 
   constructor(arena: Arena) {
     this.arena = arena;
-    this.ensureCapacity(FIRST_NOTES);
+    this.ensureCapacity(FIRST_ENTRIES);
     this.makeCopies(FIRST_COPIES);
   }
 
   /** The bytes of thread-private memory used by the entries and copies since `begin`. */
   get bytes(): number {
-    return this.count * NOTE_BYTES + this.copied + this.longCopiedBytes;
+    return this.count * ENTRY_BYTES + this.copied + this.longCopiedBytes;
   }
 
   /** Starts recording, so that changes from now on can be undone. */
@@ -104,24 +104,24 @@ export class UndoLog implements CaptureSink {
   undo(): void {
     this.end();
     const { count, states } = this;
-    for (let note = 0; note < count; note++) if ((states[note] & OLD) !== 0) this.restore(note);
-    for (let note = 0; note < count; note++) {
-      if ((states[note] & LINE) !== 0) this.putBack(note, this.lineOffsets[note], this.lineLengths[note]);
+    for (let entry = 0; entry < count; entry++) if ((states[entry] & OLD) !== 0) this.restore(entry);
+    for (let entry = 0; entry < count; entry++) {
+      if ((states[entry] & LINE) !== 0) this.putBack(entry, this.lineOffsets[entry], this.lineLengths[entry]);
     }
     this.arena.anchor = this.anchor;
     this.releaseAll(FRESH);
     this.reset();
   }
 
-  private restore(note: number): void {
-    const handle = this.handles[note];
+  private restore(entry: number): void {
+    const handle = this.handles[entry];
     const long = this.longCopies.get(handle);
     if (long !== undefined) long.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
-    else this.putBack(note, this.offsets[note], this.lengths[note]);
+    else this.putBack(entry, this.offsets[entry], this.lengths[entry]);
   }
 
-  private putBack(note: number, offset: number, bytes: number): void {
-    const handle = this.handles[note];
+  private putBack(entry: number, offset: number, bytes: number): void {
+    const handle = this.handles[entry];
     this.copies.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
   }
 
@@ -132,43 +132,43 @@ export class UndoLog implements CaptureSink {
   private releaseAll(state: number): void {
     const { accounts } = this.arena;
     this.arena.accounts = null;
-    for (let note = 0; note < this.count; note++) {
-      if ((this.states[note] & state) !== 0) this.arena.release(this.handles[note]);
+    for (let entry = 0; entry < this.count; entry++) {
+      if ((this.states[entry] & state) !== 0) this.arena.release(this.handles[entry]);
     }
     this.arena.accounts = accounts;
   }
 
   private reset(): void {
     const { slots, slotOf } = this;
-    for (let note = 0; note < this.count; note++) slots[slotOf[note]] = 0;
+    for (let entry = 0; entry < this.count; entry++) slots[slotOf[entry]] = 0;
     this.count = this.copied = this.longCopiedBytes = 0;
     this.snapshot = null;
     if (this.longCopies.size > 0) this.longCopies.clear();
     if (this.copies.length > KEPT_COPIES) this.makeCopies(FIRST_COPIES);
-    if (this.handles.length > KEPT_NOTES) this.ensureCapacity(FIRST_NOTES);
+    if (this.handles.length > KEPT_ENTRIES) this.ensureCapacity(FIRST_ENTRIES);
   }
 
   // ---- entries
 
   /** Resizes the parallel arrays to the given number of entries, preserving the existing entries. */
-  private ensureCapacity(notes: number): void {
+  private ensureCapacity(entries: number): void {
     const { count, handles, states, offsets, lengths, lineOffsets, lineLengths } = this;
-    this.handles = new Int32Array(notes);
-    this.states = new Uint8Array(notes);
-    this.offsets = new Float64Array(notes);
-    this.lengths = new Int32Array(notes);
-    this.lineOffsets = new Float64Array(notes);
-    this.lineLengths = new Int32Array(notes);
-    this.slotOf = new Int32Array(notes);
-    this.slots = new Int32Array(notes * 2);
-    for (let note = 0; note < count; note++) {
-      this.handles[note] = handles[note];
-      this.states[note] = states[note];
-      this.offsets[note] = offsets[note];
-      this.lengths[note] = lengths[note];
-      this.lineOffsets[note] = lineOffsets[note];
-      this.lineLengths[note] = lineLengths[note];
-      this.slots[(this.slotOf[note] = this.slotFor(handles[note]))] = note + 1;
+    this.handles = new Int32Array(entries);
+    this.states = new Uint8Array(entries);
+    this.offsets = new Float64Array(entries);
+    this.lengths = new Int32Array(entries);
+    this.lineOffsets = new Float64Array(entries);
+    this.lineLengths = new Int32Array(entries);
+    this.slotOf = new Int32Array(entries);
+    this.slots = new Int32Array(entries * 2);
+    for (let entry = 0; entry < count; entry++) {
+      this.handles[entry] = handles[entry];
+      this.states[entry] = states[entry];
+      this.offsets[entry] = offsets[entry];
+      this.lengths[entry] = lengths[entry];
+      this.lineOffsets[entry] = lineOffsets[entry];
+      this.lineLengths[entry] = lineLengths[entry];
+      this.slots[(this.slotOf[entry] = this.slotFor(handles[entry]))] = entry + 1;
     }
   }
 
@@ -187,19 +187,19 @@ export class UndoLog implements CaptureSink {
   }
 
   /** Returns the index of the handle's entry, creating an entry with state 0 if there is none. */
-  private noteOf(handle: number): number {
+  private entryOf(handle: number): number {
     let slot = this.slotFor(handle);
     if (this.slots[slot] !== 0) return this.slots[slot] - 1;
     if (this.count === this.handles.length) {
       this.ensureCapacity(this.count * 2);
       slot = this.slotFor(handle);
     }
-    const note = this.count++;
-    this.handles[note] = handle;
-    this.states[note] = 0;
-    this.slotOf[note] = slot;
-    this.slots[slot] = note + 1;
-    return note;
+    const entry = this.count++;
+    this.handles[entry] = handle;
+    this.states[entry] = 0;
+    this.slotOf[entry] = slot;
+    this.slots[slot] = entry + 1;
+    return entry;
   }
 
   // ---- copies
@@ -233,32 +233,32 @@ export class UndoLog implements CaptureSink {
   }
 
   private copyLine(handle: number, buf: Buffer, bytes: number): void {
-    const note = this.noteOf(handle);
-    if ((this.states[note] & LINE) !== 0) return;
-    this.lineOffsets[note] = this.copy(buf, handle, bytes);
-    this.lineLengths[note] = bytes;
-    this.states[note] |= LINE;
+    const entry = this.entryOf(handle);
+    if ((this.states[entry] & LINE) !== 0) return;
+    this.lineOffsets[entry] = this.copy(buf, handle, bytes);
+    this.lineLengths[entry] = bytes;
+    this.states[entry] |= LINE;
   }
 
   // ---- CaptureSink
 
   allocated(handle: number): void {
     // Call entryOf in a separate statement, because it may reallocate `states`.
-    const note = this.noteOf(handle);
-    this.states[note] |= FRESH;
+    const entry = this.entryOf(handle);
+    this.states[entry] |= FRESH;
     this.snapshot?.allocated(handle);
   }
 
   changing(handle: number, buf: Buffer, start: number, bytes: number): void {
-    const note = this.noteOf(handle);
-    if ((this.states[note] & (FRESH | OLD)) === 0) {
-      this.states[note] |= OLD;
+    const entry = this.entryOf(handle);
+    if ((this.states[entry] & (FRESH | OLD)) === 0) {
+      this.states[entry] |= OLD;
       if (bytes > LONG_BYTES) {
         this.longCopies.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
         this.longCopiedBytes += bytes;
       } else {
-        this.offsets[note] = this.copy(buf, handle, bytes);
-        this.lengths[note] = bytes;
+        this.offsets[entry] = this.copy(buf, handle, bytes);
+        this.lengths[entry] = bytes;
       }
     }
     this.snapshot?.changing(handle, buf, start, bytes);
@@ -275,14 +275,14 @@ export class UndoLog implements CaptureSink {
   }
 
   releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
-    const note = this.noteOf(handle);
-    const state = this.states[note];
+    const entry = this.entryOf(handle);
+    const state = this.states[entry];
     if ((state & FRESH) !== 0) {
-      this.states[note] = state & ~FRESH;
+      this.states[entry] = state & ~FRESH;
       return this.snapshot?.releasing(handle, buf, start, bytes) ?? false;
     }
     if ((state & HELD) !== 0) throw new Error(`undo log: block ${handle} is released twice`);
-    this.states[note] = state | HELD;
+    this.states[entry] = state | HELD;
     return true;
   }
 }

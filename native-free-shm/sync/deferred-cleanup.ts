@@ -56,7 +56,7 @@ export class DeferredCleanup {
    * Adds a cleanup that starts in the next event loop iteration. Unlike `add`, it can be called by an operation, which
    * holds latches.
    */
-  addInUnit(item: CleanupSteps): void {
+  addDuringOperation(item: CleanupSteps): void {
     this.items.push(item);
     this.schedule();
   }
@@ -115,6 +115,6 @@ function runSteps(item: CleanupSteps): number {
 }
 
 /** Runs all steps of a cleanup synchronously, on behalf of the client's own command. No step may need a latch. */
-export function takeAll(item: CleanupSteps): void {
+export function runAllSteps(item: CleanupSteps): void {
   while (item.next().done !== true);
 }

@@ -74,10 +74,10 @@ export class Heartbeats {
    * Compares the two threads' last beat times instead of reading the clock.
    */
   fresh(holder: number, me: number): boolean {
-    const his = this.words[this.index + holder * HEARTBEAT_WORDS + 1];
-    const mine = this.words[this.index + me * HEARTBEAT_WORDS + 1];
-    if (his === 0 || mine === 0) return true;
-    const age = (mine - his) & MS_MASK;
+    const holderBeatMs = this.words[this.index + holder * HEARTBEAT_WORDS + 1];
+    const ownBeatMs = this.words[this.index + me * HEARTBEAT_WORDS + 1];
+    if (holderBeatMs === 0 || ownBeatMs === 0) return true;
+    const age = (ownBeatMs - holderBeatMs) & MS_MASK;
     return age <= FRESH_MS || age > MS_MASK >>> 1;
   }
 }

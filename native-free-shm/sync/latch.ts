@@ -276,7 +276,7 @@ export class Latch {
    * the latch. Costs two plain reads. Threads that are only spinning are visible to a sharer, but not to an exclusive
    * holder.
    */
-  isSought(): boolean {
+  isContended(): boolean {
     return this.words[this.index] !== (this.isSharing ? 0 : this.me) || this.wantedByOther();
   }
 
@@ -314,7 +314,7 @@ export class Latch {
   private taken(closes: boolean): boolean {
     const { words, index } = this;
     const wasShared = (loadAfterWrite(words, index + SHARERS) | loadAfterWrite(words, index + SHARERS + 1)) !== 0;
-    if (wasShared && !this.outlastSharers()) {
+    if (wasShared && !this.waitForSharers()) {
       if (closes) words[index + CLOSED] = 1;
       // Wake threads that began waiting meanwhile, unless a sharer remains, which will wake them when it finishes.
       if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
@@ -330,7 +330,7 @@ export class Latch {
    * Spins until all sharers have finished. Returns false if that takes longer than SHARERS_LEAVE_MS. Fails immediately
    * for a read that has already caused a timeout, so that many waiting commands do not each spin for it.
    */
-  private outlastSharers(): boolean {
+  private waitForSharers(): boolean {
     const { words, index } = this;
     let endMs = 0;
     let sharer = this.findSharer();

@@ -81,7 +81,7 @@ export class SharedRecordLog {
   sync(): void {
     const { words } = this;
     if (Atomics.load(words, END) === this.at && words[GENERATION] === this.generation) return;
-    underWordLock(words, LOCK, () => this.readOn());
+    underWordLock(words, LOCK, () => this.readNewRecords());
   }
 
   /**
@@ -90,7 +90,7 @@ export class SharedRecordLog {
    */
   whileUnchanged<T>(section: () => T): T {
     return underWordLock(this.words, LOCK, () => {
-      this.readOn();
+      this.readNewRecords();
       return section();
     });
   }
@@ -102,13 +102,13 @@ export class SharedRecordLog {
    */
   change(decide: () => readonly LogRecord[]): boolean {
     return underWordLock(this.words, LOCK, () => {
-      this.readOn();
+      this.readNewRecords();
       const records = decide();
       const bytes = bytesOfAll(records);
-      if (!this.memory.reach(this.at + bytes)) this.writeAnew();
+      if (!this.memory.reach(this.at + bytes)) this.startGeneration();
       if (!this.memory.reach(this.at + bytes)) return false;
       for (const record of records) this.write(record);
-      this.readOn();
+      this.readNewRecords();
       return true;
     });
   }
@@ -119,12 +119,12 @@ export class SharedRecordLog {
    */
   compact(): void {
     underWordLock(this.words, LOCK, () => {
-      this.readOn();
-      this.writeAnew();
+      this.readNewRecords();
+      this.startGeneration();
     });
   }
 
-  private readOn(): void {
+  private readNewRecords(): void {
     const { words } = this;
     if (words[GENERATION] !== this.generation) {
       this.generation = words[GENERATION];
@@ -163,13 +163,13 @@ export class SharedRecordLog {
     Atomics.store(words, END, at + recordBytes(record));
   }
 
-  private writeAnew(): void {
+  private startGeneration(): void {
     const { words } = this;
     const lasting = [...this.reader.lasting()];
     if (!this.memory.reach(bytesOfAll(lasting))) return;
     words[GENERATION] = (words[GENERATION] + 1) | 0;
     words[END] = 0;
     for (const record of lasting) this.write(record);
-    this.readOn();
+    this.readNewRecords();
   }
 }

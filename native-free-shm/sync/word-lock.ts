@@ -13,7 +13,7 @@ const HELD = 1;
 const AWAITED = 2;
 
 /** A waiting thread tries again after this time, in case a wake-up was missed. */
-const NAP_MS = 1;
+const RETRY_MS = 1;
 
 /** The number of spin attempts before the thread sleeps. Together they take about as long as one critical section. */
 const SPINS = 200;
@@ -29,7 +29,7 @@ export function lockWord(words: Int32Array, index: number): void {
     if (mayBeFree && Atomics.compareExchange(words, index, FREE, HELD) === FREE) return;
     spinPause();
   }
-  while (Atomics.exchange(words, index, AWAITED) !== FREE) Atomics.wait(words, index, AWAITED, NAP_MS);
+  while (Atomics.exchange(words, index, AWAITED) !== FREE) Atomics.wait(words, index, AWAITED, RETRY_MS);
 }
 
 /** Releases the lock. */

@@ -134,7 +134,7 @@ export class BlockMover {
   }
 
   /** Runs the given traversals one after another, resuming at the one that was interrupted. */
-  inTurn(...parts: (() => boolean)[]): boolean {
+  inSequence(...parts: (() => boolean)[]): boolean {
     return this.repeat((part) => {
       if (parts[part] === undefined) return 0;
       return parts[part]() ? null : (part + 1) % parts.length;

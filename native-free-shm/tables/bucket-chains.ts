@@ -247,7 +247,7 @@ export class BucketChains {
    * Splits the collected entries: entries whose hash has `bit` clear go to the selected chain, and the rest go to the
    * empty bucket at word `word` of block `page`. Returns the number of overflow buckets freed.
    */
-  divide(bit: number, page: number, word: number): number {
+  split(bit: number, page: number, word: number): number {
     const { entries, segments } = this;
     let stay = 0;
     // Partition in place: entries that move are swapped to the end.

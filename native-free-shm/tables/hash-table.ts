@@ -264,7 +264,7 @@ export class HashTable {
     this.arena.willChange(root);
     if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
     const count = ++r[at + COUNT];
-    for (let i = 0; i < STEPS && count > GROW_AT * this.buckets(r, at); i++) this.divide(r, at);
+    for (let i = 0; i < STEPS && count > GROW_AT * this.buckets(r, at); i++) this.splitBucket(r, at);
     const chains = this.chains;
     this.goHome(r, at, hash);
     r[at + OVERFLOWS] += chains.add(hash, entry);
@@ -315,7 +315,7 @@ export class HashTable {
     for (let i = 0; i < steps; i++) {
       if (this.isCrowded(r, at)) {
         if (!this.arena.reserve(PAGE_BYTES * 3, PAGE_BYTES * 2)) return false;
-        this.divide(r, at);
+        this.splitBucket(r, at);
       } else if (!this.isSparse(r, at, r[at + COUNT])) {
         break;
       } else if (!this.merge(r, at)) {
@@ -339,7 +339,7 @@ export class HashTable {
     for (let i = 0; i < steps; i++) {
       if (entries <= GROW_AT * this.buckets(r, at) || !this.arena.reserve(this.growthBytes(root, 1))) return false;
       if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
-      else this.divide(r, at);
+      else this.splitBucket(r, at);
     }
     return true;
   }
@@ -545,7 +545,7 @@ export class HashTable {
   }
 
   /** Splits bucket `split`: its entries with `hash & level` set move to a new last bucket. */
-  private divide(r: Int32Array, at: number): void {
+  private splitBucket(r: Int32Array, at: number): void {
     const level = r[at + MASK] + 1;
     const split = r[at + SPLIT];
     const bucket = level + split;
@@ -553,7 +553,7 @@ export class HashTable {
     const chains = this.chains;
     this.goTo(r, at, split);
     chains.gather();
-    const freed = chains.divide(level, this.pageOf(r, at, bucket), (bucket & (PAGE_BUCKETS - 1)) << 4);
+    const freed = chains.split(level, this.pageOf(r, at, bucket), (bucket & (PAGE_BUCKETS - 1)) << 4);
     r[at + OVERFLOWS] -= freed;
     if (split + 1 === level) {
       r[at + MASK] = level * 2 - 1;

@@ -48,13 +48,13 @@ export function addSettingsRules(added: SettingsRules): void {
 }
 
 /** Returns the first error that `check` finds in the rules that apply to the store, or null. */
-function brokenRule(store: SettingsStore, check: (rules: SettingsRules) => string | null | undefined): string | null {
+function firstRuleViolation(store: SettingsStore, check: (rules: SettingsRules) => string | null | undefined): string | null {
   return rules.map((one) => (one.isOn(store) ? check(one) : null)).find((error) => typeof error === 'string') ?? null;
 }
 
 /** Returns why a feature that is on cannot work with these settings, or null. */
 export function settingsConflict(store: SettingsStore): string | null {
-  return brokenRule(store, (one) => one.settingsConflict?.(store));
+  return firstRuleViolation(store, (one) => one.settingsConflict?.(store));
 }
 
 type KnownSetting = Setting<SettingName>;
@@ -65,7 +65,7 @@ function configurable(name: string): KnownSetting | undefined {
 }
 
 /** One name/value pair of a CONFIG SET command. */
-interface Wanted {
+interface RequestedChange {
   setting: KnownSetting;
   /** The name that the client wrote, in lower case. It may be an alias. */
   name: string;
@@ -114,7 +114,7 @@ export function configGet(store: SettingsStore, patterns: readonly string[], glo
 }
 
 /** Returns the error text of a CONFIG SET. */
-export function failed(name: string, reason: string): string {
+export function configSetError(name: string, reason: string): string {
   return `ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`;
 }
 
@@ -144,7 +144,7 @@ export function configSet(
       });
       const errorText = value instanceof Refusal ? value.reason : refusalOf(store, setting, value);
       if (errorText !== null || value instanceof Refusal) {
-        error = failed(name, errorText ?? '');
+        error = configSetError(name, errorText ?? '');
         return null;
       }
       if (value === previous && !setting.namesFile) continue;
@@ -155,7 +155,7 @@ export function configSet(
     return changes;
   });
   if (error !== null) return error;
-  if (!fits) return failed(wanted[0].name, 'the combined values of all settings are too long');
+  if (!fits) return configSetError(wanted[0].name, 'the combined values of all settings are too long');
   return applyAll(store, before, names, context);
 }
 
@@ -165,7 +165,7 @@ export function configSet(
  */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const reason = brokenRule(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
+  const reason = firstRuleViolation(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
   if (reason !== null && value !== store.value(name)) return reason;
   return missingFeatureOf(setting, value);
 }
@@ -175,19 +175,19 @@ function findSettings(
   store: SettingsStore,
   pairs: readonly (readonly [string, string])[],
   context: ConfigSetContext,
-): Wanted[] | string {
-  const wanted: Wanted[] = [];
+): RequestedChange[] | string {
+  const wanted: RequestedChange[] = [];
   const allowed = store.text('enable-protected-configs');
-  const guardOpen = allowed === 'yes' || (allowed === 'local' && context.localClient);
+  const allowsProtected = allowed === 'yes' || (allowed === 'local' && context.localClient);
   for (const [given, value] of pairs) {
     if (isIgnoredName(given)) continue;
     const setting = configurable(given);
     if (setting === undefined) return `ERR Unknown option or number of arguments for CONFIG SET - '${given}'`;
-    if (setting.atStart) return failed(given, "can't set immutable config");
-    if (setting.isProtected && !guardOpen) return failed(given, "can't set protected config");
+    if (setting.atStart) return configSetError(given, "can't set immutable config");
+    if (setting.isProtected && !allowsProtected) return configSetError(given, "can't set protected config");
     if (setting.notWhileLoading && context.loading) return 'LOADING Redis is loading the dataset in memory';
     const name = given.toLowerCase();
-    if (wanted.some((other) => other.name === name)) return failed(given, 'duplicate parameter');
+    if (wanted.some((other) => other.name === name)) return configSetError(given, 'duplicate parameter');
     wanted.push({ setting, name, words: valueWords(setting.codec, value) });
   }
   return wanted;
@@ -209,7 +209,7 @@ function applyAll(
     const reason = context.apply([setting], undo);
     if (reason === null) continue;
     undo();
-    return failed(name, reason);
+    return configSetError(name, reason);
   }
   if (applied.some(resizes)) context.askAcceptor('resize', undo);
   else if (applied.some(opensSockets)) context.askAcceptor('listen', undo);

@@ -113,7 +113,7 @@ export function redactCommandLine(args: readonly string[]): string | null {
 }
 
 /** Obsolete settings that Redis or Valkey still accepts and ignores. */
-const WITHDRAWN = [
+const OBSOLETE_SETTINGS = [
   'list-max-ziplist-entries',
   'list-max-ziplist-value',
   'lua-replicate-commands',
@@ -135,7 +135,7 @@ export function loadSettings(args: readonly string[], sources: SettingsSources):
   const line = parseCommandLine(args);
   const embedded = line.configFile === '' && !line.stdin;
   const configFile = line.configFile === '' ? '' : resolve(sources.cwd, line.configFile);
-  const start = new Start(sources, embedded);
+  const start = new SettingsLoader(sources, embedded);
   let text = configFile === '' ? '' : start.read(configFile);
   const fileLines = text.split('\n').length - (text.endsWith('\n') ? 1 : 0);
   if (line.stdin) text += start.read('-');
@@ -152,7 +152,7 @@ export function loadSettings(args: readonly string[], sources: SettingsSources):
 
 const MAX_INCLUDE_DEPTH = 16;
 
-class Start {
+class SettingsLoader {
   readonly #sources: SettingsSources;
   readonly #values = new Map<SettingName, SettingValue>();
   readonly #mentioned = new Set<SettingName>();
@@ -211,7 +211,7 @@ class Start {
     const setting = settingByName(name);
     if (setting !== undefined) {
       if (!setting.codec.manyWords && rest.length !== 1) return 'wrong number of arguments';
-      const value = setting.codec.parse(setting.codec.manyWords ? apart(rest) : rest, this.#context(setting.name));
+      const value = setting.codec.parse(setting.codec.manyWords ? splitQuotedList(rest) : rest, this.#context(setting.name));
       if (value instanceof Refusal) return value.reason;
       if (value !== this.#values.get(setting.name)) {
         this.#values.set(setting.name, value);
@@ -226,7 +226,7 @@ class Start {
       this.#ignored.add(name);
       return null;
     }
-    if (WITHDRAWN.includes(name) && rest.length === 1) return null;
+    if (OBSOLETE_SETTINGS.includes(name) && rest.length === 1) return null;
     if (name === 'include' && rest.length === 1) return this.#include(rest[0], location);
     if (name === 'loadmodule' && rest.length >= 1) return this.#loadModule(rest, location);
     if (name.includes('.'))
@@ -280,7 +280,7 @@ class Start {
   }
 
   /** Returns an error message for each setting whose value is valid but requires an unimplemented feature. */
-  #impossibleValues(): string[] {
+  #unsupportedValueErrors(): string[] {
     const errors: string[] = [];
     for (const setting of SETTINGS) {
       const errorText = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
@@ -296,7 +296,7 @@ class Start {
     for (const { name, turnsOn, defaultValue } of SETTINGS)
       if (turnsOn !== undefined && this.#values.get(name) !== defaultValue) this.#values.set(turnsOn as SettingName, 1);
     const secretErrors = readSecretFiles(this.#values, (path) => this.#sources.readFile(path));
-    const errors = [...this.#errors, ...this.#impossibleValues(), ...secretErrors];
+    const errors = [...this.#errors, ...this.#unsupportedValueErrors(), ...secretErrors];
     if (errors.length > 0) throw new SettingsError((this.#errors.length > 0 ? HEADER : '') + joinReports(errors));
     const withoutEffect = SETTINGS.filter(
       (setting) =>
@@ -321,7 +321,7 @@ function suggestion(name: string): string {
 }
 
 /** Splits a single quoted argument that contains several words, as in `--save '3600 1'`. */
-function apart(words: string[]): string[] {
+function splitQuotedList(words: string[]): string[] {
   return words.length === 1 && words[0].includes(' ') ? (splitWords(words[0]) ?? words) : words;
 }
 

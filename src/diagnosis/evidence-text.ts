@@ -30,22 +30,22 @@ function keysText({ keys }: Evidence): string {
 }
 
 /** Returns one line of measurements per resource, so that an operator can judge a borderline diagnosis. */
-export function evidenceLines(seen: Evidence): string[] {
-  const [slow] = seen.slowCalls;
-  const waits = Object.entries(seen.diskWaits).filter(([, share]) => share >= 0.01);
+export function evidenceLines(evidence: Evidence): string[] {
+  const [slow] = evidence.slowCalls;
+  const waits = Object.entries(evidence.diskWaits).filter(([, share]) => share >= 0.01);
   return [
-    ...Object.values(seen.notReady).map((text) => `Not ready: ${text}`),
-    `Clients: ${integer(seen.clients)} connected, ${integer(seen.commands / seen.seconds)} commands/s, ` +
-      `${seen.pipeline.toFixed(1)} per socket read.`,
-    `Workers: ${seen.busyWorkers.toFixed(1)} of ${seen.maxWorkers} busy, the busiest at ${percent(seen.busiestWorker)} utilization.`,
-    `Cores: ${seen.serverCores.toFixed(1)} used by the server, ${seen.freeCores.toFixed(1)} free.`,
-    `Shards: the busiest of ${seen.shards} had ${percent(seen.hottestShare)} of the command time, ` +
-      `and was busy ${percent(seen.hottestBusy)} of the time.`,
-    `Shard locks: ${seen.commandsPerHold.toFixed(1)} commands per acquisition. ` +
-      `Time spent waiting for them: workers ${percent(seen.spinning)}, clients ${percent(seen.parked)}.`,
-    `Keys: ${keysText(seen)}.`,
+    ...Object.values(evidence.notReady).map((text) => `Not ready: ${text}`),
+    `Clients: ${integer(evidence.clients)} connected, ${integer(evidence.commands / evidence.seconds)} commands/s, ` +
+      `${evidence.pipeline.toFixed(1)} per socket read.`,
+    `Workers: ${evidence.busyWorkers.toFixed(1)} of ${evidence.maxWorkers} busy, the busiest at ${percent(evidence.busiestWorker)} utilization.`,
+    `Cores: ${evidence.serverCores.toFixed(1)} used by the server, ${evidence.freeCores.toFixed(1)} free.`,
+    `Shards: the busiest of ${evidence.shards} had ${percent(evidence.hottestShare)} of the command time, ` +
+      `and was busy ${percent(evidence.hottestBusy)} of the time.`,
+    `Shard locks: ${evidence.commandsPerHold.toFixed(1)} commands per acquisition. ` +
+      `Time spent waiting for them: workers ${percent(evidence.spinning)}, clients ${percent(evidence.parked)}.`,
+    `Keys: ${keysText(evidence)}.`,
     `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker's time` : 'none'}.`,
     `Disk waits: ${waits.map(([cause, share]) => `${cause} ${percent(share)}`).join(', ') || 'none'}.`,
-    `Memory: ${integer(seen.evictedKeys)} keys evicted, ${integer(seen.oomErrors)} OOM errors.`,
+    `Memory: ${integer(evidence.evictedKeys)} keys evicted, ${integer(evidence.oomErrors)} OOM errors.`,
   ];
 }

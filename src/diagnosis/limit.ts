@@ -125,14 +125,14 @@ function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit |
   };
 }
 
-function disk(seen: Evidence, generatorBusy: number): Limit | null {
+function disk(evidence: Evidence, generatorBusy: number): Limit | null {
   // Under any write load, fsyncs run back to back. So disk waits do not indicate a disk bottleneck if the workers or
   // the load generator are saturated.
-  if (seen.serverCores >= SATURATED * seen.maxWorkers || generatorBusy > SATURATED) return null;
+  if (evidence.serverCores >= SATURATED * evidence.maxWorkers || generatorBusy > SATURATED) return null;
   // Exclude the cause `fsync`, for which no client waits. The cause `write` is summed over workers that write in
   // parallel, so average it.
-  const { fsync = 0, write = 0, ...others } = seen.diskWaits;
-  const waits = Object.entries({ ...others, write: write / Math.max(1, seen.busyWorkers) });
+  const { fsync = 0, write = 0, ...others } = evidence.diskWaits;
+  const waits = Object.entries({ ...others, write: write / Math.max(1, evidence.busyWorkers) });
   const [cause, share] = waits.sort(([, a], [, b]) => b - a)[0];
   if (share >= DISK_WAITING)
     return {
@@ -174,27 +174,27 @@ function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   return { kind: 'slow-command', reason: stuck, nextStep: 'Check the log, and run SLOWLOG GET once the command has finished.' };
 }
 
-function hotSpot(seen: Evidence): Limit | null {
-  const { shards, changes, hottestShare, hottestBusy, keys } = seen;
+function hotSpot(evidence: Evidence): Limit | null {
+  const { shards, changes, hottestShare, hottestBusy, keys } = evidence;
   const key = keys?.find(
     ({ cpu, net }) =>
       Math.max(cpu, net) >= HOT_KEY.larger * hottestShare && Math.min(cpu, net) >= HOT_KEY.smaller * hottestShare,
   );
   const standsOut = shards > 1 ? hottestShare >= Math.min(HOT_SHARE, HOT_FACTOR / shards) : key !== undefined;
-  const isBusy = hottestBusy >= (seen.busiestWorker >= BUSY_WORKER ? HOT_BUSY : 2 * HOT_BUSY);
+  const isBusy = hottestBusy >= (evidence.busiestWorker >= BUSY_WORKER ? HOT_BUSY : 2 * HOT_BUSY);
   // If one worker serves all clients of a hot shard, there is no latch contention. The shard's writes are still
   // serialized, so more cores would not help.
-  const isSerial = standsOut && isBusy && changes >= HOT_WRITES * seen.commands;
-  const losesTime = seen.busiestWorker >= HOT_BUSY && (seen.spinning >= SPINNING || seen.parked >= PARKED);
+  const isSerial = standsOut && isBusy && changes >= HOT_WRITES * evidence.commands;
+  const losesTime = evidence.busiestWorker >= HOT_BUSY && (evidence.spinning >= SPINNING || evidence.parked >= PARKED);
   if (changes === 0 || !(losesTime || isSerial)) return null;
   if (!standsOut)
     return {
       kind: 'hot-shard',
-      reason: `Waiting for shard locks took ${percent(seen.spinning)} of the workers' time and ${percent(seen.parked)} of the clients' time.`,
+      reason: `Waiting for shard locks took ${percent(evidence.spinning)} of the workers' time and ${percent(evidence.parked)} of the clients' time.`,
       nextStep: 'Use more shards, and give the keys of a multi-key command the same hash tag.',
     };
   const reason =
-    `Shard ${seen.hottestShard} had ${percent(hottestShare)} of the command time, and was busy ` +
+    `Shard ${evidence.hottestShard} had ${percent(hottestShare)} of the command time, and was busy ` +
     `${timeShare(hottestBusy)}. Its writes run one at a time.`;
   if (key !== undefined)
     return {
@@ -217,12 +217,12 @@ function evictions({ evictedKeys, changes }: Evidence): Limit | null {
   };
 }
 
-function busyGenerator(seen: Evidence, generatorBusy: number): Limit | null {
+function busyGenerator(evidence: Evidence, generatorBusy: number): Limit | null {
   if (generatorBusy <= SATURATED) return null;
   return {
     kind: 'clients',
     reason: `The load generator was busy ${timeShare(generatorBusy)}, so the server may be faster.`,
-    nextStep: hasPipelines(seen) ? 'Give the clients more cores: raise --load-threads.' : PIPELINES,
+    nextStep: hasPipelines(evidence) ? 'Give the clients more cores: raise --load-threads.' : PIPELINES,
   };
 }
 
@@ -238,9 +238,9 @@ function idle({ commands, seconds, busiestWorker, notReady }: Evidence): Limit |
   };
 }
 
-function cores(seen: Evidence): Limit | null {
-  const { serverCores, freeCores, busyWorkers } = seen;
-  const hasBusyWorker = seen.busiestWorker >= BUSY_WORKER;
+function cores(evidence: Evidence): Limit | null {
+  const { serverCores, freeCores, busyWorkers } = evidence;
+  const hasBusyWorker = evidence.busiestWorker >= BUSY_WORKER;
   const isStarved = hasBusyWorker && serverCores < STARVED * busyWorkers;
   if (isStarved || (serverCores < SATURATED && freeCores < FULL_MACHINE_CORES))
     return {
@@ -249,25 +249,25 @@ function cores(seen: Evidence): Limit | null {
       nextStep: "Stop other programs on this machine, raise the container's CPU limit, or add cores.",
     };
   // A connection is served by a single worker, so more cores cannot help a single client.
-  if (seen.clients === 1 || !hasBusyWorker) return null;
+  if (evidence.clients === 1 || !hasBusyWorker) return null;
   const hasFreeCore = freeCores >= FREE_CORE;
-  if (hasFreeCore && busyWorkers < BUSY_WORKER * seen.maxWorkers) return null;
+  if (hasFreeCore && busyWorkers < BUSY_WORKER * evidence.maxWorkers) return null;
   const more = hasFreeCore ? 'Raise the "workers" setting to use more cores.' : 'Give the server more cores.';
   return {
     kind: 'cores',
     reason: hasFreeCore ? 'All workers were busy.' : 'No idle CPU core was available for another worker.',
-    nextStep: hasPipelines(seen) ? more : `${PIPELINES} ${more}`,
+    nextStep: hasPipelines(evidence) ? more : `${PIPELINES} ${more}`,
   };
 }
 
-function clients(seen: Evidence): Limit {
+function clients(evidence: Evidence): Limit {
   return {
     kind: 'clients',
     reason:
-      seen.busiestWorker >= BUSY_WORKER
-        ? `One worker was busy ${timeShare(seen.busiestWorker)}, but the load was not spread over more workers.`
+      evidence.busiestWorker >= BUSY_WORKER
+        ? `One worker was busy ${timeShare(evidence.busiestWorker)}, but the load was not spread over more workers.`
         : 'No server resource was saturated: the server was waiting for the clients or the network.',
-    nextStep: hasPipelines(seen)
+    nextStep: hasPipelines(evidence)
       ? 'Use more connections, because each connection is served by a single worker.'
       : 'Use pipelining, or more connections.',
   };
@@ -280,12 +280,12 @@ function clients(seen: Evidence): Limit {
 const RULES = [outage, outOfMemory, disk, slowCommand, stuckCommand, hotSpot, evictions, busyGenerator, idle, cores];
 
 /** Returns the result of the first rule that applies. See `diagnose` for `generatorBusy`. */
-export function limitOf(seen: Evidence, generatorBusy: number): Limit {
+export function limitOf(evidence: Evidence, generatorBusy: number): Limit {
   for (const rule of RULES) {
-    const limit = rule(seen, generatorBusy);
+    const limit = rule(evidence, generatorBusy);
     if (limit !== null) return limit;
   }
-  return clients(seen);
+  return clients(evidence);
 }
 
 /**
@@ -294,8 +294,8 @@ export function limitOf(seen: Evidence, generatorBusy: number): Limit {
  * waiting for the server.
  */
 export function diagnose(before: ServerSample, after: ServerSample, generatorBusy = 0): Diagnosis | null {
-  const seen = evidenceBetween(before, after);
-  if (seen === null) return null;
-  const limit = limitOf(seen, generatorBusy);
-  return { ...limit, headline: HEADLINES[limit.kind], evidence: evidenceLines(seen) };
+  const evidence = evidenceBetween(before, after);
+  if (evidence === null) return null;
+  const limit = limitOf(evidence, generatorBusy);
+  return { ...limit, headline: HEADLINES[limit.kind], evidence: evidenceLines(evidence) };
 }

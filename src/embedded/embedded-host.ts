@@ -165,7 +165,7 @@ export class EmbeddedHost implements Host {
   readonly print = (line: string): void => this.onLine(line);
 
   /** Does nothing, because `closed` rejects with the cause of the failure. */
-  readonly complain = (): void => {};
+  readonly printError = (): void => {};
 
   /** Does nothing, because the paths of an embedded server are absolute (server-options.ts). */
   readonly enterDirectory = (): void => {};
@@ -207,14 +207,14 @@ export class EmbeddedHost implements Host {
     this.hasEnded = true;
     for (const timer of this.waiting) timer.close();
     Promise.all(this.frees.splice(0).map((free) => free()))
-      .then(() => this.letGo())
+      .then(() => this.releaseReferences())
       .then(
         () => this.settle(failure),
         (error) => this.settle(failure ?? error),
       );
   }
 
-  private letGo(): void {
+  private releaseReferences(): void {
     this.onError = this.weight = null;
     for (const free of this.lastFrees.splice(0)) free();
     forgetServers();

@@ -29,11 +29,11 @@ import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { serverClosed, skeinError } from './errors.ts';
 import { addExitHook } from './exit-hooks.ts';
-import { Door } from './join/door.ts';
-import type { Place } from './join/door-path.ts';
-import { openDirectory, placeOf } from './join/open-directory.ts';
+import { IpcServer } from './join/ipc-server.ts';
+import type { JournalLocation } from './join/ipc-path.ts';
+import { openDirectory, journalLocationOf } from './join/open-directory.ts';
 import type { ExplicitSettings } from './join/shared-settings.ts';
-import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
+import { KeySnapshot, takeKeySnapshot, restoreKeySnapshot } from './key-snapshot.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import type { ReplicaMemory } from './replica/link-view.ts';
@@ -82,12 +82,12 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
 }
 
 function startOrJoin(options: ServerOptions): Promise<SkeinServer> {
-  const start = (place?: Place): Promise<SkeinServer> =>
-    options.ownThread === true ? startThread(options, place) : startInThisThread(options, { place });
+  const start = (location?: JournalLocation): Promise<SkeinServer> =>
+    options.ownThread === true ? startThread(options, location) : startInThisThread(options, { location });
   if (options.dir === undefined) return start();
   const { loaded } = parseOptions(options);
-  const place = placeOf(loaded);
-  return place === null ? start() : openDirectory(place, loaded, options, () => start(place));
+  const location = journalLocationOf(loaded);
+  return location === null ? start() : openDirectory(location, loaded, options, () => start(location));
 }
 
 function parseOptions(options: ServerOptions, inherited?: ExplicitSettings) {
@@ -112,7 +112,7 @@ export interface OwnOptions {
    * The journal that this server owns. If set, the server accepts joining processes. The caller must hold the lock
    * returned by `lockOwnership`.
    */
-  place?: Place;
+  location?: JournalLocation;
   /** The settings inherited from the previous owner of the directory. */
   inherited?: ExplicitSettings;
   /** Called after the settings of a joining process have been applied. */
@@ -129,17 +129,17 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   host.letsProcessEnd = own.letsProcessEnd === true;
   host.isPrompt = follows;
   const worker = new LocalWorker(host);
-  const door = own.place === undefined ? null : new Door(own.place, loaded, host);
+  const ipcServer = own.location === undefined ? null : new IpcServer(own.location, loaded, host);
   try {
-    await door?.open();
+    await ipcServer?.open();
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     claimUnixSocket(acceptor);
     if (wantsFreePort) await acceptor.listeners.openFreePort();
     // Also wait for `closed`, because a failure can stop the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
-    door?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
-    if (options.dir !== undefined) host.atExit(addExitHook(() => leaveDirectory(host, acceptor, door)));
+    ipcServer?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
+    if (options.dir !== undefined) host.atExit(addExitHook(() => leaveDirectory(host, acceptor, ipcServer)));
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {
@@ -155,11 +155,11 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
  * transaction. If a thread may still be writing, all socket files are kept, because removing them would let another
  * process take over immediately. For the same reason, the ports are closed first.
  */
-function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, door: Door | null): void {
+function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, ipcServer: IpcServer | null): void {
   host.hasEnded = true;
   if (acceptor.snapshots.running || !acceptor.shutdown.stopAtExit()) return;
   claimsOf(host).releaseAll();
-  door?.removeSockets();
+  ipcServer?.removeSockets();
 }
 
 /**
@@ -287,12 +287,12 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async snapshot(): Promise<ServerSnapshot> {
-    return keepKeys(() => this.running);
+    return takeKeySnapshot(() => this.running);
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
-    await putKeys(() => this.running, snapshot);
+    if (!(snapshot instanceof KeySnapshot)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
+    await restoreKeySnapshot(() => this.running, snapshot);
   }
 
   async close(): Promise<void> {

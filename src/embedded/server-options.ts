@@ -35,7 +35,7 @@ const DEFAULTS = {
  * Settings that an embedded server rejects. It always has one worker, on the application's event loop, and the
  * application itself handles signals and notifies the init system.
  */
-export const WITHOUT_MEANING: readonly string[] = [
+export const UNSUPPORTED_WHEN_EMBEDDED: readonly string[] = [
   ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
@@ -67,7 +67,7 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
     for (const [name, value] of Object.entries(given)) {
       if (value === undefined) continue;
       const setting = settingByName(name);
-      if (setting === undefined || (given === options && WITHOUT_MEANING.includes(setting.name)))
+      if (setting === undefined || (given === options && UNSUPPORTED_WHEN_EMBEDDED.includes(setting.name)))
         throw skeinError('SKEIN_INVALID_OPTION', `There is no setting ${name}`);
       if (isForRaft(setting.name))
         throw skeinError(

@@ -4,8 +4,8 @@ import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { errorToSend, type SentError } from './errors.ts';
 import { type ExitRequest, exitThread, reportExit } from './exit-hooks.ts';
-import type { Place } from './join/door-path.ts';
-import { type KeptBytes, KeptKeys } from './kept-keys.ts';
+import type { JournalLocation } from './join/ipc-path.ts';
+import { type KeySnapshotData, KeySnapshot } from './key-snapshot.ts';
 import type { ServerOptions } from './program-api.ts';
 import { SharedClock } from './shared-clock.ts';
 
@@ -13,7 +13,7 @@ import { SharedClock } from './shared-clock.ts';
 export type Call =
   | { kind: 'flush' }
   | { kind: 'snapshot' }
-  | { kind: 'restore'; kept: KeptBytes }
+  | { kind: 'restore'; kept: KeySnapshotData }
   | { kind: 'before-clock-change' }
   | { kind: 'after-clock-change' }
   | { kind: 'close' };
@@ -31,7 +31,7 @@ export interface ThreadData {
   readonly exitFlag: Int32Array;
   options: ServerOptions;
   /** See OwnOptions. */
-  place: Place | undefined;
+  location: JournalLocation | undefined;
   wantsLog: boolean;
   /** See SharedClock.memory. */
   clock: SharedArrayBuffer;
@@ -41,7 +41,7 @@ export interface ThreadData {
 export type FromThread =
   | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
   | { kind: 'address'; host: string; port: number; url: string }
-  | { kind: 'answer'; number: number; kept: KeptBytes | null }
+  | { kind: 'answer'; number: number; kept: KeySnapshotData | null }
   | ({ kind: 'refusal'; number: number } & SentError)
   | ({ kind: 'ended' } & SentError)
   | { kind: 'log'; line: string };
@@ -51,7 +51,7 @@ export type FromThread =
  * stops.
  */
 export async function serveProgram(port: MessagePort, data: ThreadData): Promise<void> {
-  const { options, place, wantsLog, clock } = data;
+  const { options, location, wantsLog, clock } = data;
   reportExit(data.exitFlag);
   const send = (message: FromThread): void => port.postMessage(message);
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
@@ -66,7 +66,7 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
   // Send nothing while `server` is unassigned during startup: the `started` message will contain the address.
   const onSettings = (): void => server && send({ kind: 'address', ...address() });
   try {
-    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), place, onSettings });
+    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), location, onSettings });
   } catch (error) {
     return end(error);
   }
@@ -83,7 +83,7 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
     if (message.kind === 'share') return threads.watch();
     if (message.kind === 'clock-changed') return server.clockEffects.onChange();
     const { number, call } = message;
-    const answered = carryOut(server, call).then(
+    const answered = executeCall(server, call).then(
       (kept) => send({ kind: 'answer', number, kept }),
       (error) => send({ kind: 'refusal', number, ...errorToSend(error) }),
     );
@@ -95,13 +95,13 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
   port.postMessage(started, [program.lifeline]);
 }
 
-async function carryOut(server: EmbeddedServer, call: Call): Promise<KeptBytes | null> {
+async function executeCall(server: EmbeddedServer, call: Call): Promise<KeySnapshotData | null> {
   if (call.kind === 'snapshot') {
-    const { bytes, layout, records } = (await server.snapshot()) as KeptKeys;
+    const { bytes, layout, records } = (await server.snapshot()) as KeySnapshot;
     return { bytes, layout, records };
   }
   if (call.kind === 'flush') await server.flush();
-  else if (call.kind === 'restore') await server.restore(new KeptKeys(call.kept));
+  else if (call.kind === 'restore') await server.restore(new KeySnapshot(call.kept));
   else if (call.kind === 'before-clock-change') await server.clockEffects.beforeChange();
   else if (call.kind === 'after-clock-change') await server.clockEffects.afterChange();
   else await server.close();

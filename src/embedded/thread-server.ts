@@ -15,8 +15,8 @@ import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
 import { createExitFlag, forwardExit } from './exit-hooks.ts';
-import type { Place } from './join/door-path.ts';
-import { type KeptBytes, KeptKeys } from './kept-keys.ts';
+import type { JournalLocation } from './join/ipc-path.ts';
+import { type KeySnapshotData, KeySnapshot } from './key-snapshot.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { attachedReplica, type Replica, runnerFor } from './replica/replica.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
@@ -36,14 +36,14 @@ type Started = Extract<FromThread, { kind: 'started' }>;
 /** Starts a server on a new thread. Rejects like createServer. See OwnOptions for `location`. */
 export async function startThread(
   { log, ownThread: _, clock, ...options }: ServerOptions,
-  place?: Place,
+  location?: JournalLocation,
 ): Promise<SkeinServer> {
   const follows = followsFakeTimers(clock);
   const time = new SharedClock();
   const exitFlag = createExitFlag();
   const thread = newThread('embedded', {
     name: 'skein',
-    workerData: { options, place, wantsLog: log !== undefined, clock: time.memory, exitFlag } satisfies ThreadData,
+    workerData: { options, location, wantsLog: log !== undefined, clock: time.memory, exitFlag } satisfies ThreadData,
     trackUnmanagedFds: false,
     resourceLimits: { stackSizeMb: STACK_MB },
   });
@@ -70,7 +70,7 @@ class ThreadServer implements SkeinServer {
   replica: Replica | null = null;
   private readonly time: SharedClock;
   private readonly thread: Worker;
-  private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
+  private readonly calls = new Map<number, PromiseWithResolvers<KeySnapshotData | null>>();
   private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, url: '' };
   /** The application's thread accesses the data as an attached thread. Null until the server has started. */
   private attached: { runner: AttachedRunner; share: SharedServer } | null = null;
@@ -139,15 +139,15 @@ class ThreadServer implements SkeinServer {
     return this.address.url;
   }
 
-  private take(number: number): PromiseWithResolvers<KeptBytes | null> | undefined {
+  private take(number: number): PromiseWithResolvers<KeySnapshotData | null> | undefined {
     const call = this.calls.get(number);
     this.calls.delete(number);
     return call;
   }
 
-  private call(call: Call): Promise<KeptBytes | null> {
+  private call(call: Call): Promise<KeySnapshotData | null> {
     if (this.hasEnded) return Promise.reject(HAS_ENDED);
-    const answer = Promise.withResolvers<KeptBytes | null>();
+    const answer = Promise.withResolvers<KeySnapshotData | null>();
     this.calls.set(++this.lastCall, answer);
     this.time.beforeReading?.();
     this.post({ kind: 'call', number: this.lastCall, call });
@@ -179,11 +179,11 @@ class ThreadServer implements SkeinServer {
   }
 
   async snapshot(): Promise<ServerSnapshot> {
-    return new KeptKeys((await this.call({ kind: 'snapshot' }))!);
+    return new KeySnapshot((await this.call({ kind: 'snapshot' }))!);
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
+    if (!(snapshot instanceof KeySnapshot)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
     const { bytes, layout, records } = snapshot;
     await this.call({ kind: 'restore', kept: { bytes, layout, records } });
   }

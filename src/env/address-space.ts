@@ -1,6 +1,6 @@
 /** How much memory this process can use and address. */
 import { totalmem } from 'node:os';
-import { commitRoom, processLimit } from '../../native-free-shm/system-room.ts';
+import { committableBytes, processLimit } from '../../native-free-shm/available-memory.ts';
 import { containerMemoryLimit } from './memory-limit.ts';
 
 export interface AddressLimits {
@@ -23,5 +23,5 @@ export function addressLimits(): AddressLimits {
  * strict overcommit accounting, and the machine has at least 2 GiB of memory.
  */
 export function grantsAnyCommit(): boolean {
-  return commitRoom() === Infinity && totalmem() >= 2 * 2 ** 30;
+  return committableBytes() === Infinity && totalmem() >= 2 * 2 ** 30;
 }

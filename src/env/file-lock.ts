@@ -63,7 +63,7 @@ const PROBE_TIMEOUT_MS = 30_000;
  * held. Throws LockError or a system error.
  */
 export function lockFile(parent: string, givenName: string): FileLock | null {
-  const [directory, name] = placeOfLock(parent, givenName);
+  const [directory, name] = lockLocation(parent, givenName);
   const lock = process.platform === 'linux' ? 'no effect' : lockByFlag(join(directory, `.skein-${name}.lock`));
   return lock === 'no effect' ? lockByClaim(directory, name) : lock;
 }
@@ -72,7 +72,7 @@ export function lockFile(parent: string, givenName: string): FileLock | null {
  * Returns the directory and the name to lock. A directory that is a symbolic link or a mount point is reachable through
  * several parents, so its lock is placed next to the real directory, or inside it for a mount point.
  */
-function placeOfLock(parent: string, name: string): [directory: string, name: string] {
+function lockLocation(parent: string, name: string): [directory: string, name: string] {
   const path = join(parent, name);
   if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [parent, name];
   const real = fs.realpathSync(path);
@@ -147,7 +147,7 @@ function lockByClaim(directory: string, name: string): FileLock | null {
     // A contender gives up only while it has no published claim. So if several withdraw at the same time, the last of
     // them tries again.
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !claims.hasRival(); attempt++) {
-      if (claims.show() && !claims.hasRival()) return (lock = claims);
+      if (claims.publish() && !claims.hasRival()) return (lock = claims);
       claims.withdraw();
       sleep(random32() % MAX_BACKOFF_MS);
     }
@@ -193,7 +193,7 @@ class Claims implements FileLock {
   /**
    * Publishes a new claim. Returns false if another contender has removed the socket as stale before it was listening.
    */
-  show(): boolean {
+  publish(): boolean {
     const stem = this.prefix + randomHex(8);
     // Between bind and listen a socket appears stale, so it is created under a temporary name and renamed afterwards.
     const [draft, path] = [join(this.directory, `${stem}.new`), join(this.directory, `${stem}.claim`)];

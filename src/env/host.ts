@@ -55,7 +55,7 @@ export interface Host {
   /** Writes a log line. Used when the `logfile` setting is empty. */
   print(line: string): void;
   /** Reports why the server is exiting, as a line on standard error. */
-  complain(text: string): void;
+  printError(text: string): void;
   /**
    * Makes `dir` the base for relative paths, first creating it if `creates` is true. Throws the system error on
    * failure.
@@ -120,7 +120,7 @@ export const processHost: Host = {
     process.stdout.on('error', () => {});
   },
   print: (line) => void writeSync(1, line),
-  complain: (text) => void process.stderr.write(`${text}\n`),
+  printError: (text) => void process.stderr.write(`${text}\n`),
   enterDirectory(dir, creates = false) {
     if (creates) makeServerDirectory(dir);
     process.chdir(dir);

@@ -134,7 +134,7 @@ export class IoUring {
     this.receivedAddress = Number(this.addressOf(this.received));
     this.durationAddress = Number(this.addressOf(this.duration));
     this.register(REGISTER.bufferRing, [this.addressOf(this.freeBuffers), BigInt(RECEIVE_BUFFERS)]);
-    for (let buffer = 0; buffer < RECEIVE_BUFFERS; buffer++) this.giveBack(buffer);
+    for (let buffer = 0; buffer < RECEIVE_BUFFERS; buffer++) this.releaseBuffer(buffer);
   }
 
   addressOf({ buffer, byteOffset }: ArrayBufferView): bigint {
@@ -221,7 +221,7 @@ export class IoUring {
   }
 
   /** Returns a receive buffer that a completion delivered to the kernel, for use in further receives. */
-  giveBack(buffer: number): void {
+  releaseBuffer(buffer: number): void {
     const { freeBuffers, freeBufferHalves } = this;
     const at = (this.freeBuffersTail & (RECEIVE_BUFFERS - 1)) * 4;
     const address = this.receivedAddress + buffer * RECEIVE_BUFFER_BYTES;

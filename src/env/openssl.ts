@@ -95,8 +95,8 @@ type Transfer = (object: bigint, bytes: number) => number;
  * V8's inlining budget is already exhausted. Because four functions share this call site, each is compiled separately,
  * with its own budget.
  */
-export function transfer(way: Transfer, object: bigint, bytes: number): number {
-  return way(object, bytes);
+export function transfer(method: Transfer, object: bigint, bytes: number): number {
+  return method(object, bytes);
 }
 
 /** One thread's access to OpenSSL. */
@@ -106,7 +106,7 @@ export class OpenSsl {
   readonly staging = Buffer.allocUnsafeSlow(STAGING_BYTES);
   readonly stagingAddress: bigint;
   /** The four read and write calls on the path of every request. Invoke them through `transfer`. */
-  readonly ways: Readonly<Record<'toBio' | 'fromBio' | 'toSsl' | 'fromSsl', Transfer>>;
+  readonly transfers: Readonly<Record<'toBio' | 'fromBio' | 'toSsl' | 'fromSsl', Transfer>>;
   private readonly stagingView = new DataView(this.staging.buffer);
   private readonly sources = new LastView();
   private readonly targets = new LastView();
@@ -117,7 +117,7 @@ export class OpenSsl {
     this.call = bind(functions);
     const address = (this.stagingAddress = functions.addressOf(this.staging));
     const { BIO_write, BIO_read, SSL_write, SSL_read } = this.call;
-    this.ways = {
+    this.transfers = {
       toBio: (bio, bytes) => BIO_write(bio, address, bytes),
       fromBio: (bio, bytes) => BIO_read(bio, address, bytes),
       toSsl: (ssl, bytes) => SSL_write(ssl, address, bytes),
@@ -170,11 +170,11 @@ export class OpenSsl {
 
   /** Empties a memory BIO, and returns its bytes. */
   drain(bio: bigint): Buffer {
-    const pieces: Buffer[] = [];
+    const chunks: Buffer[] = [];
     for (;;) {
       const bytes = this.call.BIO_read(bio, this.stagingAddress, STAGING_BYTES);
-      if (bytes <= 0) return Buffer.concat(pieces);
-      pieces.push(Buffer.from(this.staging.subarray(0, bytes)));
+      if (bytes <= 0) return Buffer.concat(chunks);
+      chunks.push(Buffer.from(this.staging.subarray(0, bytes)));
     }
   }
 

@@ -39,7 +39,7 @@ const ERROR_ZERO_RETURN = 6;
 export type SslInTransit = BigUint64Array<SharedArrayBuffer>;
 
 /** Called with 1 when an SSL is created, and with -1 when it is freed. */
-export type SslCensus = (change: number) => void;
+export type SslCountListener = (change: number) => void;
 
 /** One TLS connection. Its owner must call `free` or `handOver`. `free` is idempotent. */
 export class SslConnection {
@@ -49,14 +49,14 @@ export class SslConnection {
   failure = '';
   private isOpen = true;
   private readonly library: OpenSsl;
-  private readonly census: SslCensus;
+  private readonly census: SslCountListener;
   private ssl: bigint;
   /** The SSL owns both BIOs. */
   private input: bigint;
   private output: bigint;
 
   /** Returns a connection that awaits its handshake, or null if there is no memory. */
-  static accept(context: SslContext, census: SslCensus): SslConnection | null {
+  static accept(context: SslContext, census: SslCountListener): SslConnection | null {
     const { call } = context.library;
     const ssl = context.newSsl();
     const [input, output] = [call.BIO_new(call.BIO_s_mem()), call.BIO_new(call.BIO_s_mem())];
@@ -74,13 +74,13 @@ export class SslConnection {
   }
 
   /** Creates a connection from the result of `handOver`. Throws if that result has already been taken over. */
-  static takeOver(library: OpenSsl, transit: SslInTransit, census: SslCensus): SslConnection {
+  static takeOver(library: OpenSsl, transit: SslInTransit, census: SslCountListener): SslConnection {
     const ssl = Atomics.exchange(transit, 0, 0n);
     if (ssl === 0n) throw new Error('a TLS connection is taken over twice');
     return new SslConnection(library, ssl, census);
   }
 
-  private constructor(library: OpenSsl, ssl: bigint, census: SslCensus) {
+  private constructor(library: OpenSsl, ssl: bigint, census: SslCountListener) {
     this.library = library;
     this.census = census;
     this.ssl = ssl;
@@ -98,7 +98,7 @@ export class SslConnection {
     const { library } = this;
     const bytes = Math.min(end - start, STAGING_BYTES);
     library.copyIn(buf, start, bytes);
-    if (transfer(library.ways.toBio, this.input, bytes) === bytes) this.hasInput = true;
+    if (transfer(library.transfers.toBio, this.input, bytes) === bytes) this.hasInput = true;
     else this.abandon();
     return start + bytes;
   }
@@ -120,7 +120,7 @@ export class SslConnection {
    */
   read(into: Buffer, at: number): number {
     if (!this.isOpen) return SSL_RESULT.failed;
-    const { call, ways } = this.library;
+    const { call, transfers: ways } = this.library;
     // Clear errors left by node:crypto, which would be attributed to this call. Peek first, because that is much
     // cheaper than clearing.
     if (call.ERR_peek_error() !== 0) call.ERR_clear_error();
@@ -151,7 +151,7 @@ export class SslConnection {
     const bytes = end - start;
     if (bytes <= 0 || bytes > RECORD_BYTES) throw new RangeError(`invalid TLS record length ${bytes}`);
     if (!this.isOpen) return SSL_RESULT.failed;
-    const { ways } = this.library;
+    const { transfers: ways } = this.library;
     this.library.copyIn(buf, start, bytes);
     const isWritten = transfer(ways.toSsl, this.ssl, bytes) === bytes;
     const encrypted = isWritten ? transfer(ways.fromBio, this.output, STAGING_BYTES) : 0;

@@ -3,7 +3,7 @@
  * cannot get that memory.
  */
 import type { ResourceLimits } from 'node:worker_threads';
-import { addressRoom, commitRoom } from '../../native-free-shm/system-room.ts';
+import { freeAddressBytes, committableBytes } from '../../native-free-shm/available-memory.ts';
 
 /**
  * The code range of each thread, which was the default up to Node.js 22. V8 would otherwise take 512 MB per thread,
@@ -27,7 +27,7 @@ const DEFAULTS = { codeRangeSizeMb: CODE_RANGE_MB, stackSizeMb: STACK_MB };
 export function hasMemoryForThreads(count: number, wanted: ResourceLimits): boolean {
   const { codeRangeSizeMb, stackSizeMb } = { ...DEFAULTS, ...wanted };
   const bytes = count * (codeRangeSizeMb + stackSizeMb + HEAP_MB) * MIB;
-  return bytes <= commitRoom() && bytes + count * TABLES_MB * MIB <= addressRoom();
+  return bytes <= committableBytes() && bytes + count * TABLES_MB * MIB <= freeAddressBytes();
 }
 
 /**

@@ -13,7 +13,7 @@
  *              ends other than CR LF, and renamed commands (rename-command).
  */
 import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
-import { newArray, newPooledBuffer } from '../../native-free-shm/system-room.ts';
+import { newArray, newPooledBuffer } from '../../native-free-shm/available-memory.ts';
 import { keptBytes } from './lasting-buffers.ts';
 
 const FIRST_CAPACITY = 64;

@@ -4,7 +4,7 @@
  */
 
 import { copyOf } from '../../native-free-shm/bytes.ts';
-import { newBuffer } from '../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../native-free-shm/available-memory.ts';
 
 const lasting = new WeakSet<ArrayBufferLike>();
 

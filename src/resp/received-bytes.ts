@@ -1,4 +1,4 @@
-import { newPooledBuffer } from '../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../native-free-shm/available-memory.ts';
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 

@@ -22,7 +22,7 @@ export class ReplyScanner {
    * bulk string in progress.
    */
   knownBytes = 0;
-  private owed = 1;
+  private remainingElements = 1;
 
   /**
    * Returns the end of the reply that begins at `start`, or -1 if it is incomplete; the next call must then be for the
@@ -30,7 +30,7 @@ export class ReplyScanner {
    */
   scan(buf: Buffer, start: number, end: number): number {
     let pos = start + this.knownBytes;
-    while (this.owed > 0) {
+    while (this.remainingElements > 0) {
       let lineEnd = pos;
       while (lineEnd < end && buf[lineEnd] !== LF) lineEnd++;
       if (lineEnd >= end) break;
@@ -40,15 +40,15 @@ export class ReplyScanner {
         for (let i = pos + 1; i < lineEnd - 1; i++) count = count * 10 + buf[i] - ZERO;
       pos = lineEnd + 1;
       if (follows === FOLLOWED_BY.bytes) pos += Math.max(count, 0) + 2;
-      else this.owed += follows === FOLLOWED_BY.replies ? count : 2 * count;
-      if (follows !== FOLLOWED_BY.pairsAndReply) this.owed--;
+      else this.remainingElements += follows === FOLLOWED_BY.replies ? count : 2 * count;
+      if (follows !== FOLLOWED_BY.pairsAndReply) this.remainingElements--;
     }
-    if (this.owed > 0 || pos > end) {
+    if (this.remainingElements > 0 || pos > end) {
       this.knownBytes = pos - start;
       return -1;
     }
     this.knownBytes = 0;
-    this.owed = 1;
+    this.remainingElements = 1;
     return pos;
   }
 }

@@ -20,7 +20,7 @@
  */
 
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';
-import { hasRoomForBuffers, isGranted, newBuffer } from '../../native-free-shm/system-room.ts';
+import { canAllocateBuffers, tryAllocate, newBuffer } from '../../native-free-shm/available-memory.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
 const FIRST_BYTES = 256 * 1024;
@@ -29,7 +29,7 @@ const KEPT_BYTES = 4 * 1024 * 1024;
 /** After takeOver(), the writer stays in the same buffer if at least this much is free. */
 const WORTH_KEEPING_BYTES = 64 * 1024;
 
-const NOT_CUT = -1;
+const NOT_TRUNCATED = -1;
 
 /** The space for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
 const HEADER_BYTES = 32;
@@ -88,7 +88,7 @@ export class ReplyWriter {
   mustFinish: (() => boolean) | null = null;
   private floor = 0;
   /** The position of the first dropped byte, or NOT_TRUNCATED. */
-  private cutAt = NOT_CUT;
+  private truncatedAt = NOT_TRUNCATED;
   /** The length of `buf`, or 0 while the output is truncated, which sends every write to `grow`. */
   private limit: number;
   /** A view of all of `buf`. */
@@ -409,8 +409,8 @@ export class ReplyWriter {
 
   /** Discards the bytes written since `mark`, except those that `takeOver` has given away. */
   rewind(mark: number): void {
-    if (mark <= this.cutAt) {
-      this.cutAt = NOT_CUT;
+    if (mark <= this.truncatedAt) {
+      this.truncatedAt = NOT_TRUNCATED;
       this.limit = this.buf.length;
     }
     if (mark > this.floor) {
@@ -435,8 +435,8 @@ export class ReplyWriter {
   /**
    * True if output has been dropped. It stays true until a `rewind` to a position at or before the first dropped byte.
    */
-  get isCut(): boolean {
-    return this.cutAt !== NOT_CUT;
+  get isTruncated(): boolean {
+    return this.truncatedAt !== NOT_TRUNCATED;
   }
 
   /**
@@ -444,27 +444,27 @@ export class ReplyWriter {
    * is not enough memory for both the copy and the buffer from which it will be sent.
    */
   copyFrom(start: number): Buffer | null {
-    return this.isCut || !hasRoomForBuffers(2 * (this.pos - start)) ? null : copyOf(this.buf, start, this.pos);
+    return this.isTruncated || !canAllocateBuffers(2 * (this.pos - start)) ? null : copyOf(this.buf, start, this.pos);
   }
 
   /**
    * Like `raw`, for the reply of a command that has already been executed. If there is not enough memory, it truncates
    * the output instead of throwing.
    */
-  rawOrCut(bytes: Buffer, start = 0, end = bytes.length): void {
+  rawOrTruncate(bytes: Buffer, start = 0, end = bytes.length): void {
     const length = end - start;
     if (this.pos + length <= this.limit || this.tryGrow(length)) this.raw(bytes, start, end);
-    else this.cut(length);
+    else this.truncate(length);
   }
 
   private tryGrow(bytes: number): boolean {
-    return isGranted(() => this.grow(bytes));
+    return tryAllocate(() => this.grow(bytes));
   }
 
   /** Marks the output as truncated and advances `pos`, as if a write of `bytes` (at least 1) had not fitted. */
-  cut(bytes: number): void {
-    if (this.cutAt === NOT_CUT) {
-      this.cutAt = this.pos;
+  truncate(bytes: number): void {
+    if (this.truncatedAt === NOT_TRUNCATED) {
+      this.truncatedAt = this.pos;
       // Clear the byte at this position, so that a stale '-' from an earlier reply does not make this reply look like
       // an error.
       if (this.pos < this.limit) this.buf[this.pos] = 0;
@@ -478,14 +478,14 @@ export class ReplyWriter {
    * exceeds `maxBytes`. Restores the writer's previous state afterwards.
    */
   writeAside(maxBytes: number, write: () => void): Buffer | null {
-    const { pos, resp, max, isCut } = this;
-    if (isCut) this.rewind(this.cutAt);
+    const { pos, resp, max, isTruncated } = this;
+    if (isTruncated) this.rewind(this.truncatedAt);
     const mark = this.pos;
     this.max = mark + maxBytes;
     write();
     const bytes = this.copyFrom(mark);
     this.rewind(mark);
-    if (isCut) this.cut(pos - mark);
+    if (isTruncated) this.truncate(pos - mark);
     this.resp = resp;
     this.max = max;
     return bytes;
@@ -502,8 +502,8 @@ export class ReplyWriter {
   private grow(bytes: number): boolean {
     // `bytes` is an estimate that includes space for up to two headers.
     const maxSize = this.max + 2 * HEADER_BYTES;
-    if (this.isCut || this.pos + bytes > maxSize) {
-      this.cut(Math.max(bytes, 1));
+    if (this.isTruncated || this.pos + bytes > maxSize) {
+      this.truncate(Math.max(bytes, 1));
       return false;
     }
     let size = this.limit * 2;
@@ -513,8 +513,8 @@ export class ReplyWriter {
     const floor = this.floor;
     const pos = this.pos;
     if (this.mustFinish?.() !== true) this.replace(size);
-    else if (!isGranted(() => this.replace(size))) {
-      this.cut(Math.max(bytes, 1));
+    else if (!tryAllocate(() => this.replace(size))) {
+      this.truncate(Math.max(bytes, 1));
       return false;
     }
     from.copy(this.buf, floor, floor, pos);

@@ -15,7 +15,7 @@
  * Invariant 3: the result does not depend on the chunk boundaries.
  */
 
-import { newArray } from '../../native-free-shm/system-room.ts';
+import { newArray } from '../../native-free-shm/available-memory.ts';
 import type { Args } from './args.ts';
 import { splitInline } from './inline-request.ts';
 import { parseLong } from './numbers.ts';
@@ -83,7 +83,7 @@ export class RequestReader {
    * True if the current line contains a NUL byte. Redis searches for the line end with strchr, which stops at a NUL, so
    * such a line is treated as never ending.
    */
-  private hidden = false;
+  private lineHasNul = false;
   /** The argument count from the `*count` line, or -1 if that line has not been read yet. */
   private announced = -1;
   private parsed = 0;
@@ -123,32 +123,32 @@ export class RequestReader {
     const starts = args.starts;
     const ends = args.ends;
     for (let i = 0; i < count; i++) {
-      if (end - p < 6 || buf[p] !== DOLLAR) return this.cut(buf, pos, end, args, count, i, p);
+      if (end - p < 6 || buf[p] !== DOLLAR) return this.leaveFastPath(buf, pos, end, args, count, i, p);
       let length = buf[p + 1] - 48;
-      if (length >>> 0 > 9) return this.cut(buf, pos, end, args, count, i, p);
+      if (length >>> 0 > 9) return this.leaveFastPath(buf, pos, end, args, count, i, p);
       let q = p + 2;
       let byte = buf[q];
       if (byte !== CR) {
         // A length with a leading zero is invalid; let the slow path report it.
-        if (length === 0) return this.cut(buf, pos, end, args, count, i, p);
+        if (length === 0) return this.leaveFastPath(buf, pos, end, args, count, i, p);
         do {
           const digit = byte - 48;
-          if (digit >>> 0 > 9) return this.cut(buf, pos, end, args, count, i, p);
+          if (digit >>> 0 > 9) return this.leaveFastPath(buf, pos, end, args, count, i, p);
           length = length * 10 + digit;
-          if (++q >= end || length > 99_999_999) return this.cut(buf, pos, end, args, count, i, p);
+          if (++q >= end || length > 99_999_999) return this.leaveFastPath(buf, pos, end, args, count, i, p);
           byte = buf[q];
         } while (byte !== CR);
         if (
           length > MIN_BULK_LIMIT &&
           (length > this.maxBulkBytes || (length > MAX_UNAUTHENTICATED_BULK_BYTES && !this.authenticated))
         ) {
-          return this.cut(buf, pos, end, args, count, i, p);
+          return this.leaveFastPath(buf, pos, end, args, count, i, p);
         }
       }
       q += 2;
       const stop = q + length;
       if (stop + 2 > end || buf[q - 1] !== LF || buf[stop] !== CR || buf[stop + 1] !== LF) {
-        return this.cut(buf, pos, end, args, count, i, p);
+        return this.leaveFastPath(buf, pos, end, args, count, i, p);
       }
       starts[i] = q;
       ends[i] = stop;
@@ -175,7 +175,7 @@ export class RequestReader {
     }
     this.kind = buf[pos] === STAR ? KIND_MULTIBULK : KIND_INLINE;
     this.done = this.scanned = 0;
-    this.hidden = false;
+    this.lineHasNul = false;
     this.announced = this.bulkBytes = -1;
     this.parsed = 0;
     this.canonical = true;
@@ -186,10 +186,10 @@ export class RequestReader {
    * Continues a multibulk frame on the slow path, keeping the `parsed` arguments that the fast path has already read.
    * `p` is the position of the next argument.
    */
-  private cut(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
+  private leaveFastPath(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
     this.kind = KIND_MULTIBULK;
     this.done = this.scanned = p - pos;
-    this.hidden = false;
+    this.lineHasNul = false;
     this.announced = count;
     this.bulkBytes = -1;
     this.canonical = true;
@@ -306,7 +306,7 @@ export class RequestReader {
 
   /** Returns the position of the byte that ends the line at `done`, or -1. */
   private lineEnd(buf: Buffer, pos: number, end: number, mark: number): number {
-    if (this.hidden) return -1;
+    if (this.lineHasNul) return -1;
     const limit = Math.min(end, pos + this.done + MAX_LINE_BYTES + 1);
     for (let i = pos + this.scanned; i < limit; i++) {
       const byte = buf[i];
@@ -315,7 +315,7 @@ export class RequestReader {
         return i;
       }
       if (byte === 0) {
-        this.hidden = true;
+        this.lineHasNul = true;
         return -1;
       }
     }

@@ -5,7 +5,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { withoutFence } from '../../src/storage/files/redis-fence.ts';
+import { withoutGuardLine } from '../../src/storage/files/redis-guard.ts';
 import { describeWith } from '../support/describe-with.ts';
 import type { Command } from '../support/resp-client.ts';
 import { SKEIN, STOCK } from '../support/server-command.ts';
@@ -77,7 +77,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     for (const place of [directory, join(directory, 'appendonlydir')])
       for (const name of existsSync(place) ? readdirSync(place) : [])
         if (/^(appendonly|dump)/.test(name) && statSync(join(place, name)).isFile())
-          files.set(join(place, name), withoutFence(readFileSync(join(place, name))).toString('latin1'));
+          files.set(join(place, name), withoutGuardLine(readFileSync(join(place, name))).toString('latin1'));
     return new Map([...files].filter(([path, content]) => content !== '' || !path.endsWith('.manifest')));
   }
 

@@ -22,12 +22,12 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/peers/snapshot-transfer.ts': 1,
   'src/features/raft/store/vote-file.ts': 1,
   'src/server/threads/periodic-tasks.ts': 1,
-  'src/storage/files/redis-fence.ts': 1,
+  'src/storage/files/redis-guard.ts': 1,
   'src/storage/keyspace/key-sizes.ts': 1,
   'src/storage/keyspace/prefetcher.ts': 2,
   // A limit keeps the size small: one read, frame, message, name or hash bucket.
   'native-free-shm/tables/bucket-chains.ts': 1,
-  'src/embedded/join/door-messages.ts': 1,
+  'src/embedded/join/ipc-messages.ts': 1,
   'src/engine/dispatch/modes/once-record.ts': 1,
   'src/env/openssl.ts': 2,
   'src/features/raft/node/waiting-ports.ts': 1,
@@ -49,7 +49,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/vector-sets/stored-vector.ts': 2,
   'src/features/vector-sets/vector-sets.ts': 1,
   'src/features/vectors/distances.ts': 3,
-  'src/features/vectors/graph-walk.ts': 1,
+  'src/features/vectors/layer-search.ts': 1,
   'src/features/vectors/row-distances.ts': 1,
   'src/features/vectors/row-writer.ts': 1,
   'src/features/vectors/vector-scan.ts': 4,
@@ -57,7 +57,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/config/settings-store.ts': 1,
   'src/engine/acl/users.ts': 1,
   'src/features/raft/proxy/relayed-invalidations.ts': 1,
-  // `hasRoomForBuffers` is checked first, either in this file or by the code that produces the bytes.
+  // `canAllocateBuffers` is checked first, either in this file or by the code that produces the bytes.
   'native-free-shm/sync/ring.ts': 1,
   'src/engine/dispatch/rings/ring-messages.ts': 5,
   'src/engine/pubsub/event-log.ts': 1,
@@ -100,7 +100,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/embedded/attach/server-link.ts': 1,
   'src/embedded/db/local-runner.ts': 1,
   'src/embedded/join/channel-socket.ts': 1,
-  'src/embedded/join/deliveries.ts': 3,
+  'src/embedded/join/exactly-once-sender.ts': 3,
   'src/embedded/join/outgoing.ts': 1,
 };
 

@@ -1,7 +1,7 @@
 /**
  * Finds allocations that do not first check the available memory (rule "check before allocating"). Node.js terminates a
  * worker whose allocation fails, so a buffer whose size a client controls must come from an allocator in
- * native-free-shm/system-room.ts.
+ * native-free-shm/available-memory.ts.
  */
 import { codeOf, type Source } from './house-rules.ts';
 

@@ -25,7 +25,7 @@ const { values } = parseArgs({
   },
 });
 const only = new RegExp(values.only, 'i');
-const effort = { rounds: Number(values.rounds), seconds: Number(values.seconds) };
+const plan = { rounds: Number(values.rounds), seconds: Number(values.seconds) };
 const hasEtcd = !values['without-etcd'];
 if (hasEtcd && !isInstalled('etcd')) throw new Error('Install etcd, or pass --without-etcd.');
 const version = hasEtcd ? ` etcd ${etcdVersion()}.` : '';
@@ -36,13 +36,13 @@ try {
   for (const group of groups) {
     await group.start();
     await writeAllKeys(group);
-    await warmUp(group, effort.seconds);
+    await warmUp(group, plan.seconds);
   }
   const loads = LOADS.filter(({ name }) => only.test(name));
-  const lines = [conditions(), `Medians of ${effort.rounds} alternating runs.${version}`, ''];
-  lines.push(...(await loadTable(groups, loads, effort)), '');
-  if (only.test('hot key')) lines.push(...(await hotKeyTable(skein, effort)), '');
-  if (only.test('killed leader')) lines.push(...(await outageTable(groups, effort.rounds)), '');
+  const lines = [conditions(), `Medians of ${plan.rounds} alternating runs.${version}`, ''];
+  lines.push(...(await loadTable(groups, loads, plan)), '');
+  if (only.test('hot key')) lines.push(...(await hotKeyTable(skein, plan)), '');
+  if (only.test('killed leader')) lines.push(...(await outageTable(groups, plan.rounds)), '');
   print(...lines);
   fillGuide('consistency.md', new Map([['raft', lines.join('\n')]]));
 } finally {

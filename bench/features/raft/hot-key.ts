@@ -3,7 +3,7 @@ import type { Command, RespClient } from '../../../test/support/resp-client.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { measure } from './measured-group.ts';
-import type { Effort } from './quorum-loads.ts';
+import type { RunPlan } from './quorum-loads.ts';
 import type { SkeinGroup } from './skein-group.ts';
 
 const CLIENTS = 100;
@@ -44,7 +44,7 @@ async function contend(skein: SkeinGroup, attempt: Attempt, seconds: number): Pr
   return { rate: rate * share, aborted: 100 * (1 - share), servers: servers / share };
 }
 
-export async function hotKeyTable(skein: SkeinGroup, { rounds, seconds }: Effort): Promise<string[]> {
+export async function hotKeyTable(skein: SkeinGroup, { rounds, seconds }: RunPlan): Promise<string[]> {
   const lines = [tableHead([`one key, ${CLIENTS} clients`, 'commits per second', 'aborted', 'server CPU µs per commit'])];
   for (const [name, attempt] of Object.entries(METHODS)) {
     await contend(skein, attempt, seconds);

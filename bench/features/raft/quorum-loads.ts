@@ -5,7 +5,7 @@ import { MEMBERS, type MeasuredGroup, measure, type ReadMode } from './measured-
 
 const KEYS = Array.from({ length: 10_000 }, (_, i) => `key:${i}`);
 
-export interface Effort {
+export interface RunPlan {
   readonly rounds: number;
   readonly seconds: number;
 }
@@ -72,12 +72,12 @@ export async function warmUp(group: MeasuredGroup, seconds: number): Promise<voi
 }
 
 /** Measures the loads, and returns the lines of their table. Skein is the first of `groups`. */
-export async function loadTable(groups: MeasuredGroup[], loads: QuorumLoad[], effort: Effort): Promise<string[]> {
+export async function loadTable(groups: MeasuredGroup[], loads: QuorumLoad[], plan: RunPlan): Promise<string[]> {
   const lines = [tableHead(['workload', 'ops per second', 'p50 ms', 'p99 ms', 'server CPU µs', '× etcd'])];
   for (const load of loads) {
     const able = groups.filter(({ modes }) => modes.includes(load.mode ?? 'index'));
-    for (const group of able) await runLoad(group, load, effort.seconds / 2);
-    const [skein, etcd] = await alternate(able, effort.rounds, (group) => runLoad(group, load, effort.seconds));
+    for (const group of able) await runLoad(group, load, plan.seconds / 2);
+    const [skein, etcd] = await alternate(able, plan.rounds, (group) => runLoad(group, load, plan.seconds));
     const { rate, p50, p99, servers } = skein[1];
     const ratio = etcd === undefined ? '–' : (rate / etcd[1]['rate']).toFixed(2);
     lines.push(tableLine([load.name, rate.toFixed(0), p50.toFixed(2), p99.toFixed(2), servers.toFixed(0), ratio]));

@@ -15,7 +15,7 @@ import { availableParallelism } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { LoadGenerator, type Run } from '../../../src/tools/tune/load-generator.ts';
-import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { runInterleaved, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
@@ -152,7 +152,7 @@ async function measure(generator: LoadGenerator, contenders: readonly Contender[
       await run(isPeer ? 0 : WARM_MS);
       runners.push(run);
     }
-    return await inTurns(runners, rounds, (run) => run(1000 * Number(values.seconds)));
+    return await runInterleaved(runners, rounds, (run) => run(1000 * Number(values.seconds)));
   } finally {
     await group.removeAll();
   }
@@ -298,7 +298,7 @@ if (new RegExp(values.only).test('rings')) {
   for (const load of LOADS.slice(0, 2)) page.add(await ringRow(generator, load));
 }
 if (new RegExp(values.only).test('the first second')) {
-  const [starts] = await inTurns([generator], rounds, afterOneSecond);
+  const [starts] = await runInterleaved([generator], rounds, afterOneSecond);
   page.add(
     '',
     '## The first second',

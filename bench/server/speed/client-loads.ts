@@ -13,7 +13,7 @@ import type { Stats } from '../../support/taking-turns.ts';
 const INPUT = Buffer.allocUnsafe(256 * 1024);
 
 /** A connection that compares incoming bytes with an expected reply instead of parsing them. */
-class Line {
+class ScriptedConnection {
   private readonly socket: net.Socket;
   private expected = Buffer.alloc(0);
   private received = 0;
@@ -28,8 +28,8 @@ class Line {
     this.socket.on('end', () => this.arrival.reject(new Error('the server closed a connection')));
   }
 
-  static async open({ port }: ServerProcess, count: number): Promise<Line[]> {
-    const lines = Array.from({ length: count }, () => new Line(port));
+  static async open({ port }: ServerProcess, count: number): Promise<ScriptedConnection[]> {
+    const lines = Array.from({ length: count }, () => new ScriptedConnection(port));
     await Promise.all(lines.map(({ socket }) => once(socket, 'connect')));
     return lines;
   }
@@ -65,7 +65,7 @@ let channels = 0;
 /** One client sends `writes` pipelines of PUBLISH. The p99 is the delivery latency to the first subscriber. */
 export async function publish(server: ServerProcess, subscribers: number, pipeline: number, writes: number) {
   const [channel, text] = [`news:${channels++}`, 'sixteen-byte-msg'];
-  const [publisher, ...listeners] = await Line.open(server, 1 + subscribers);
+  const [publisher, ...listeners] = await ScriptedConnection.open(server, 1 + subscribers);
   const subscribed = Buffer.from(`*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`);
   await Promise.all(listeners.map((line) => line.expect(subscribed, frame(['SUBSCRIBE', channel]))));
   const message = frame(['message', channel, text]);

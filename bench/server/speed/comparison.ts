@@ -1,5 +1,5 @@
 /** The parts that the tables of speed.ts share: the servers, the rounds and the row format. */
-import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { runInterleaved, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import { defaultStart, type ServerSpec } from '../../support/lineup.ts';
@@ -107,6 +107,6 @@ export class Comparison {
     warmRuns?: number,
   ): Promise<Stats[]> {
     await this.warmUp(contenders, once, warmRuns);
-    return (await inTurns(contenders, this.options.rounds, once)).map((runs) => mediansOf(runs));
+    return (await runInterleaved(contenders, this.options.rounds, once)).map((runs) => mediansOf(runs));
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
-import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
+import { DEFAULT_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
 import { createKeys } from '../../../src/tools/tune/workload-data.ts';
 import { isInstalled } from '../../../test/support/server-command.ts';
 import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
@@ -97,7 +97,7 @@ function mixRows(
   return [1, 16].map((pipeline) => [
     `GET and SET 10:1 of 256 bytes -P ${pipeline}, by ${tool}`,
     async (server) => {
-      const { perSecond, p99Ms } = await run(server, { ...USUAL_WORKLOAD, pipeline });
+      const { perSecond, p99Ms } = await run(server, { ...DEFAULT_WORKLOAD, pipeline });
       return { thousandsPerSecond: perSecond / 1000, p99Ms };
     },
   ]);
@@ -106,14 +106,14 @@ function mixRows(
 let generator: LoadGenerator | undefined;
 
 const MIX: Group = {
-  prepare: ({ port }) => createKeys({ port }, USUAL_WORKLOAD),
+  prepare: ({ port }) => createKeys({ port }, DEFAULT_WORKLOAD),
   goal: GOAL,
   rows: mixRows('the generator of `skein tune`', ({ port }, workload) =>
     (generator ??= new LoadGenerator()).measure({ port }, workload, 1000 * MIX_SECONDS),
   ),
 };
 const MIX_BY_MEMTIER: Group = {
-  prepare: (server) => fillByMemtier(server, USUAL_WORKLOAD),
+  prepare: (server) => fillByMemtier(server, DEFAULT_WORKLOAD),
   goal: GOAL,
   rows: mixRows(MEMTIER, (server, workload) => measureByMemtier(server, workload, MIX_SECONDS)),
 };

@@ -125,7 +125,7 @@ function readOperations(ctx: CommandContext, args: Args, reply: ReplyWriter): Fi
 }
 
 /** Returns the string length in bytes that the SET and INCRBY operations require, or 0 if there are only GETs. */
-function bytesWritten(operations: readonly FieldOperation[]): number {
+function requiredLength(operations: readonly FieldOperation[]): number {
   let bytes = 0;
   for (const { action, bitOffset, bits } of operations) {
     if (action !== 'get') bytes = Math.max(bytes, Math.floor((bitOffset + bits - 1) / 8) + 1);
@@ -224,7 +224,7 @@ function runWrites(
 export function bitfield(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const operations = readOperations(ctx, args, reply);
   if (operations === null) return;
-  const needed = bytesWritten(operations);
+  const needed = requiredLength(operations);
   if (needed === 0) runReads(ctx, operations, reply);
   else runWrites(ctx, operations, needed, reply);
 }
@@ -232,6 +232,6 @@ export function bitfield(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 export function bitfieldRo(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const operations = readOperations(ctx, args, reply);
   if (operations === null) return;
-  if (bytesWritten(operations) > 0) return reply.error(ONLY_GET);
+  if (requiredLength(operations) > 0) return reply.error(ONLY_GET);
   runReads(ctx, operations, reply);
 }

@@ -1,6 +1,6 @@
 /** BITOP. */
 
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';

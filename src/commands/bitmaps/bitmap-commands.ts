@@ -43,7 +43,7 @@ const WRITE_BLOCK = block(
 );
 
 /** Returns true if this BITFIELD call contains an operation other than GET, and so writes its key. */
-function fieldsChange(args: Args): boolean {
+function bitfieldWrites(args: Args): boolean {
   let i = 2;
   while (i < args.count) {
     if (args.equalsIgnoreCase(i, 'get')) i += 3;
@@ -114,7 +114,7 @@ export const BITMAP_COMMANDS: CommandSpec[] = [
     {
       summary: 'Reads and writes integers of any width inside a string.',
       complexity: 'O(1) for each operation',
-      keyUse: (args) => (fieldsChange(args) ? ['RW', 'access', 'update'] : ['RO', 'access']),
+      keyUse: (args) => (bitfieldWrites(args) ? ['RW', 'access', 'update'] : ['RO', 'access']),
       arguments: [KEY, optional(several(oneOf('operation', GET_BLOCK, WRITE_BLOCK)))],
       isQuick: true,
       run: bitfield,

@@ -36,7 +36,7 @@ const MOVE_ARGUMENTS = [keyArgument('source', 0), keyArgument('destination', 1)]
 const WHEREFROM = oneOf('wherefrom', token('LEFT'), token('RIGHT'));
 const WHERETO = oneOf('whereto', token('LEFT'), token('RIGHT'));
 
-function popper(
+function blockingPopSpec(
   family: typeof listCommand,
   name: string,
   flags: FlagName[],
@@ -56,7 +56,7 @@ function popper(
   });
 }
 
-function popperOfMany(
+function blockingMultiPopSpec(
   family: typeof listCommand,
   name: string,
   summary: string,
@@ -75,7 +75,7 @@ function popperOfMany(
   });
 }
 
-function mover(name: string, arity: number, since: string, args: CommandDocArgument[], run: DataHandler): CommandSpec {
+function blockingMoveSpec(name: string, arity: number, since: string, args: CommandDocArgument[], run: DataHandler): CommandSpec {
   return listCommand(name, since, arity, ['write', 'denyoom', 'blocking'], MOVE_KEYS, {
     summary: 'Moves an element from one list to another. Blocks until an element is available.',
     complexity: 'O(1)',
@@ -89,31 +89,31 @@ function mover(name: string, arity: number, since: string, args: CommandDocArgum
 function listPopper(name: string, atTail: boolean): CommandSpec {
   const summary = `Pops the ${atTail ? 'last' : 'first'} element of a list. Blocks until an element is available.`;
   const run: DataHandler = (ctx, args, reply) => popFromList(ctx, args, atTail, reply);
-  return popper(listCommand, name, [], '2.0.0', summary, 'O(N) for N keys', run);
+  return blockingPopSpec(listCommand, name, [], '2.0.0', summary, 'O(N) for N keys', run);
 }
 
 function sortedSetPopper(name: string, isMax: boolean): CommandSpec {
   const summary = `Pops the member with the ${isMax ? 'highest' : 'lowest'} score. Blocks until a member is available.`;
   const run: DataHandler = (ctx, args, reply) => popFromSortedSet(ctx, args, isMax, reply);
-  return popper(sortedSetCommand, name, ['fast'], '5.0.0', summary, 'O(log(N)) for N members', run);
+  return blockingPopSpec(sortedSetCommand, name, ['fast'], '5.0.0', summary, 'O(log(N)) for N members', run);
 }
 
 export const BLOCKING_COMMANDS: CommandSpec[] = [
   listPopper('blpop', false),
   listPopper('brpop', true),
-  mover('blmove', 6, '6.2.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT], blmove),
+  blockingMoveSpec('blmove', 6, '6.2.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT], blmove),
   {
-    ...mover('blmovem', -6, '8.10.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT, HOW_MANY], blmovem),
+    ...blockingMoveSpec('blmovem', -6, '8.10.0', [...MOVE_ARGUMENTS, WHEREFROM, WHERETO, TIMEOUT, HOW_MANY], blmovem),
     summary: 'Moves elements from one list to another. Blocks until enough elements are available.',
     complexity: 'O(N) for N elements moved',
     isReady: hasEnoughToMove,
   },
   {
-    ...mover('brpoplpush', 4, '2.2.0', [...MOVE_ARGUMENTS, TIMEOUT], brpoplpush),
+    ...blockingMoveSpec('brpoplpush', 4, '2.2.0', [...MOVE_ARGUMENTS, TIMEOUT], brpoplpush),
     ...deprecated('6.2.0', '`BLMOVE` with the `RIGHT` and `LEFT` arguments'),
     history: FRACTIONS,
   },
-  popperOfMany(
+  blockingMultiPopSpec(
     listCommand,
     'blmpop',
     'Pops elements from the first non-empty list. Blocks until an element is available.',
@@ -123,7 +123,7 @@ export const BLOCKING_COMMANDS: CommandSpec[] = [
   ),
   sortedSetPopper('bzpopmin', false),
   sortedSetPopper('bzpopmax', true),
-  popperOfMany(
+  blockingMultiPopSpec(
     sortedSetCommand,
     'bzmpop',
     'Pops the members with the lowest or highest scores. Blocks until a member is available.',

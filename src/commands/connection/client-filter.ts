@@ -12,13 +12,13 @@ import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-type Test = (info: ClientInfo) => boolean;
+type ClientPredicate = (info: ClientInfo) => boolean;
 /** Parses the filter value in argument `i` and returns a predicate for it, or null after an error reply. */
-type TestReader = (session: Session, args: Args, i: number, reply: ReplyWriter) => Test | null;
+type FilterParser = (session: Session, args: Args, i: number, reply: ReplyWriter) => ClientPredicate | null;
 
 const CLIENT_TYPES = ['normal', 'slave', 'replica', 'pubsub', 'master', 'primary'];
 
-function refuse(reply: ReplyWriter, error: string): null {
+function replyError(reply: ReplyWriter, error: string): null {
   reply.error(error);
   return null;
 }
@@ -32,7 +32,7 @@ function positive(args: Args, i: number, name: string, reply: ReplyWriter): numb
 }
 
 /** Returns a parser for a filter that compares its value with one string field of the client record. */
-function textTest(textOf: (info: ClientInfo) => string): TestReader {
+function textTest(textOf: (info: ClientInfo) => string): FilterParser {
   return (_session, args, i) => {
     const wanted = args.text(i);
     return (info) => textOf(info) === wanted;
@@ -43,7 +43,7 @@ function textTest(textOf: (info: ClientInfo) => string): TestReader {
  * Returns a parser for MAXAGE or IDLE. The filter matches if at least the given number of seconds has passed since the
  * timestamp that `timeOf` returns.
  */
-function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader {
+function ageTest(name: string, timeOf: (info: ClientInfo) => number): FilterParser {
   return (session, args, i, reply) => {
     const seconds = positive(args, i, name, reply);
     const { nowMs } = session;
@@ -52,40 +52,40 @@ function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader
 }
 
 /** Returns a parser for a filter whose value is a set of flag letters. A connection matches if it has all of them. */
-function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): TestReader {
+function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): FilterParser {
   return (_session, args, i, reply) => {
     const wanted = [...new Set(args.text(i))];
     if (wanted.some((letter) => !known.includes(letter))) {
-      return refuse(reply, `ERR Unknown ${name} found in the provided filter: ${args.text(i)}`);
+      return replyError(reply, `ERR Unknown ${name} found in the provided filter: ${args.text(i)}`);
     }
     return (info) => wanted.every((letter) => lettersOf(info).includes(letter));
   };
 }
 
-const typeTest: TestReader = (_session, args, i, reply) => {
+const typeTest: FilterParser = (_session, args, i, reply) => {
   const type = args.text(i).toLowerCase();
-  if (!CLIENT_TYPES.includes(type)) return refuse(reply, `ERR Unknown client type '${args.text(i)}'`);
+  if (!CLIENT_TYPES.includes(type)) return replyError(reply, `ERR Unknown client type '${args.text(i)}'`);
   return (info) => isOfType(info, type);
 };
 
-const userTest: TestReader = ({ server }, args, i, reply) => {
+const userTest: FilterParser = ({ server }, args, i, reply) => {
   const user = server.users.find(args.text(i));
   return user === null
-    ? refuse(reply, `ERR No such user '${args.text(i)}'`)
+    ? replyError(reply, `ERR No such user '${args.text(i)}'`)
     : (info) => info.userNumber === user.number;
 };
 
-const databaseTest: TestReader = (session, args, i, reply) => {
+const databaseTest: FilterParser = (session, args, i, reply) => {
   const db = parseLong(args.buf, args.starts[i], args.ends[i]);
-  if (Number.isNaN(db)) return refuse(reply, 'ERR DB is not an integer or out of range');
+  if (Number.isNaN(db)) return replyError(reply, 'ERR DB is not an integer or out of range');
   const last = session.server.settings.number('databases') - 1;
   return db >= 0 && db <= last
     ? (info) => info.db === db
-    : refuse(reply, `ERR DB number should be between 0 and ${last}`);
+    : replyError(reply, `ERR DB number should be between 0 and ${last}`);
 };
 
 /** Single-value filters that can be negated with the prefix NOT-. */
-const INVERTIBLE: Readonly<Record<string, TestReader>> = {
+const INVERTIBLE: Readonly<Record<string, FilterParser>> = {
   type: typeTest,
   user: userTest,
   addr: textTest((info) => info.addr),
@@ -99,14 +99,14 @@ const INVERTIBLE: Readonly<Record<string, TestReader>> = {
   capa: letterTest('capa', CAPABILITY_LETTERS.all, CAPABILITY_LETTERS.of),
   ip: textTest((info) => hostOf(info.addr)),
 };
-const PLAIN: Readonly<Record<string, TestReader>> = {
+const PLAIN: Readonly<Record<string, FilterParser>> = {
   maxage: ageTest('maxage', (info) => info.createdMs),
   idle: ageTest('idle', (info) => info.lastMs),
 };
 
 /** The filter of one CLIENT LIST or CLIENT KILL call. Call `read` once, then `matches` for each connection. */
 export class ClientFilter {
-  private readonly tests = new Map<string, Test>();
+  private readonly tests = new Map<string, ClientPredicate>();
   private skipsCaller: boolean;
   private readonly session: Session;
 
@@ -174,7 +174,7 @@ export class ClientFilter {
     return 0;
   }
 
-  fits(info: ClientInfo): boolean {
+  matches(info: ClientInfo): boolean {
     if (this.skipsCaller && info.id === this.session.id) return false;
     for (const test of this.tests.values()) if (!test(info)) return false;
     return true;

@@ -15,12 +15,12 @@ export function killUsers(session: Session, numbers: ReadonlySet<number>): void 
 }
 
 /** Marks all matching connections for closing and wakes their workers. Returns the number of these connections. */
-function killAll(session: Session, fits: (info: ClientInfo) => boolean): number {
+function killAll(session: Session, matches: (info: ClientInfo) => boolean): number {
   const { clients } = session.server;
   const workers = new Set<number>();
   let killed = 0;
   for (const info of clients.list()) {
-    if (!fits(info)) continue;
+    if (!matches(info)) continue;
     killed++;
     if (info.id === session.id) {
       session.closeAfterReply = true;
@@ -40,5 +40,5 @@ export function clientKill(session: Session, args: Args, reply: ReplyWriter): vo
     return killed > 0 ? reply.ok() : reply.error('ERR No such client');
   }
   const filter = new ClientFilter(session, true);
-  if (filter.read(args, reply)) reply.integer(killAll(session, (info) => filter.fits(info)));
+  if (filter.read(args, reply)) reply.integer(killAll(session, (info) => filter.matches(info)));
 }

@@ -76,11 +76,11 @@ function overlapping(prefixes: readonly string[]): Set<string> {
   const found = new Set<string>();
   // In sorted order, a string is directly followed by all strings that start with it. `ancestors` is a stack in which
   // each element is a prefix of the next.
-  const begun: string[] = [];
+  const ancestors: string[] = [];
   for (const prefix of [...prefixes].sort()) {
-    while (begun.length > 0 && !prefix.startsWith(begun[begun.length - 1])) begun.pop();
-    if (begun.length > 0) found.add(prefix).add(begun[begun.length - 1]);
-    begun.push(prefix);
+    while (ancestors.length > 0 && !prefix.startsWith(ancestors[ancestors.length - 1])) ancestors.pop();
+    if (ancestors.length > 0) found.add(prefix).add(ancestors[ancestors.length - 1]);
+    ancestors.push(prefix);
   }
   return found;
 }
@@ -106,7 +106,7 @@ function overlap(known: readonly string[], added: readonly string[]): string | n
 /**
  * Returns an error message if the options conflict with each other or with the current tracking mode, otherwise null.
  */
-function refusal(options: TrackingOptions, before: Tracking | null): string | null {
+function optionsError(options: TrackingOptions, before: Tracking | null): string | null {
   if (!options.broadcast && options.prefixes.length > 0) return PREFIX_NEEDS_BCAST;
   if (before !== null && before.broadcast !== options.broadcast) return SWITCH_MODE;
   if (options.broadcast && (options.optIn || options.optOut)) return NOT_WITH_BCAST;
@@ -123,7 +123,7 @@ export function clientTracking(session: Session, args: Args, reply: ReplyWriter)
     return reply.ok();
   }
   if (!args.equalsIgnoreCase(2, 'on')) return reply.error(ERR.SYNTAX);
-  const errorText = refusal(options, session.tracking);
+  const errorText = optionsError(options, session.tracking);
   if (errorText !== null) return reply.error(errorText);
   const { pushes, clients } = session.server;
   const tracking = pushes.tracking.start(session, options);

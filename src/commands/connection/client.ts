@@ -97,7 +97,7 @@ export function clientList(session: Session, args: Args, reply: ReplyWriter): vo
   replyClients(
     session,
     args,
-    clients.list().filter((info) => filter.fits(info)),
+    clients.list().filter((info) => filter.matches(info)),
     reply,
   );
 }

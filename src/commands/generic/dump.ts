@@ -19,7 +19,7 @@ import {
   hasNoChecksum,
   hasPayloadForm,
   isLossyIn,
-  isWholePayload,
+  hasValidPayloadChecksum,
   PAYLOAD_TAIL_BYTES,
   payloadOf,
   payloadType,
@@ -63,24 +63,24 @@ class RestoreOptions {
         this.absolute = true;
       } else if (args.equalsIgnoreCase(i, 'idletime') && more > 0 && this.frequency < 0) {
         const idle = numberOf(args, ++i);
-        if (idle === null) return refuse(reply, ERR.NOT_INTEGER);
-        if (idle < 0) return refuse(reply, 'ERR Invalid IDLETIME value, must be >= 0');
+        if (idle === null) return replyError(reply, ERR.NOT_INTEGER);
+        if (idle < 0) return replyError(reply, 'ERR Invalid IDLETIME value, must be >= 0');
         this.idleSeconds = idle;
       } else if (args.equalsIgnoreCase(i, 'freq') && more > 0 && this.idleSeconds < 0) {
         const frequency = numberOf(args, ++i);
-        if (frequency === null) return refuse(reply, ERR.NOT_INTEGER);
+        if (frequency === null) return replyError(reply, ERR.NOT_INTEGER);
         if (frequency < 0 || frequency > MAX_FREQUENCY)
-          return refuse(reply, 'ERR Invalid FREQ value, must be >= 0 and <= 255');
+          return replyError(reply, 'ERR Invalid FREQ value, must be >= 0 and <= 255');
         this.frequency = frequency;
       } else {
-        return refuse(reply, ERR.SYNTAX);
+        return replyError(reply, ERR.SYNTAX);
       }
     }
     return true;
   }
 }
 
-function refuse(reply: ReplyWriter, text: string): false {
+function replyError(reply: ReplyWriter, text: string): false {
   reply.error(text);
   return false;
 }
@@ -104,7 +104,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
   const version = payloadVersion(args.buf, end);
   if (refusesRdbVersion(ctx, version)) return reply.error(BAD_PAYLOAD);
-  const isWhole = ctx.build?.isWhole ?? isWholePayload(args.buf, start, end);
+  const isWhole = ctx.build?.isChecksumValid ?? hasValidPayloadChecksum(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
   const build = isWhole ? ctx.build : null;

@@ -126,7 +126,7 @@ function copyBlock(from: Arena, block: number, to: Arena): number {
  * Throws if the destination (key argument `arg` in database `dbTo`) falls under a different memory rule than key
  * argument 1, and entry `h` of `from` is too large to ever fit that rule.
  */
-function checkRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
+function checkMemoryRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
   const { memoryRules: rules, args } = ctx;
   if (rules === null) return;
   const ruleOf = (db: number, at: number): number => rules.ruleOf(db, args.buf, args.starts[at], args.ends[at]);
@@ -142,7 +142,7 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
   const from = ctx.ks;
   const old = ctx.findWrite(2);
   if (old !== 0 && onlyNew) return reply.integer(0);
-  checkRule(ctx, from, h, 2, db);
+  checkMemoryRule(ctx, from, h, 2, db);
   const to = ctx.ks;
   const oldType = replacedType(to, old);
   const type = from.typeOf(h);
@@ -194,7 +194,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const from = ctx.ks;
   const old = ctx.findWriteIn(dbTo, 2);
   if (old !== 0 && !replace) return reply.integer(0);
-  checkRule(ctx, from, h, 2, dbTo);
+  checkMemoryRule(ctx, from, h, 2, dbTo);
   const oldType = replacedType(ctx.ks, old);
   if (!reserveCopy(ctx, ctx.ks, from, h, args, reply)) return;
   if (!writeCopy(ctx, args, from, h, dbTo, old, reply)) return;
@@ -215,7 +215,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (h === 0) return reply.integer(0);
   const old = ctx.findWriteIn(dbTo, 1);
   if (old !== 0 && !replaces) return reply.integer(0);
-  checkRule(ctx, ctx.ks, h, 1, dbTo);
+  checkMemoryRule(ctx, ctx.ks, h, 1, dbTo);
   const [oldType, type] = [replacedType(ctx.ks, old), ctx.ks.typeOf(h)];
   if (old !== 0) ctx.ks.remove(dbTo, old);
   // A key name maps to the same shard in every database, so MOVE is a rename within one keyspace.

@@ -157,14 +157,14 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
     else if (!ctx.isExpired(ks, h)) return replyKey(reply, ks, h);
     else if (!removeExpiredKey(ctx, ks, ctx.db, h)) kept++;
   }
-  anyLiveKey(ctx, reply);
+  replyRandomLiveKey(ctx, reply);
 }
 
 /**
  * Replies with a random unexpired key, chosen by reservoir sampling over the whole database, or with null. This is
  * RANDOMKEY's fallback when sampling keeps finding keys that it cannot return or delete.
  */
-function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
+function replyRandomLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;
   let chosen = 0;
   let owner = ctx.ks;

@@ -3,7 +3,7 @@
  * if "->field" follows the `*`, of a hash. These keys can be in any shard, so SORT latches all shards.
  */
 
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';

@@ -85,7 +85,7 @@ function unnamedKeysOption(args: Args, isAllowed?: (pattern: string) => boolean)
 }
 
 /** Returns the error if a pattern can name keys outside the slot of the sorted key, or null. */
-export function crossSlotRefusal(args: Args): string | null {
+export function crossSlotError(args: Args): string | null {
   const slot = slotOf(args.buf, args.starts[1], args.ends[1]);
   const option = unnamedKeysOption(args, (pattern) => pattern === '#' || slotOfPattern(pattern) === slot);
   if (option === null) return null;

@@ -14,7 +14,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SetCursor } from '../../storage/types/sets/set-value.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { SortPattern } from './sort-pattern.ts';
-import { crossSlotRefusal, SortRequest } from './sort-request.ts';
+import { crossSlotError, SortRequest } from './sort-request.ts';
 
 const NOT_NUMBERS = "ERR One or more scores can't be converted into double";
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
@@ -41,7 +41,7 @@ let to = 0;
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
   ctx.budget.hold(request.gets.length * HEAP_BYTES_PER_PATTERN);
-  const refusal = ctx.splitsBySlot && !ctx.isRecord ? crossSlotRefusal(args) : null;
+  const refusal = ctx.splitsBySlot && !ctx.isRecord ? crossSlotError(args) : null;
   if (refusal !== null) return reply.error(refusal);
   const h = ctx.findRead(1);
   const { ks } = ctx;
@@ -161,7 +161,7 @@ function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
   const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
   reply.array((to - from) * Math.max(each, 1));
-  for (let i = from; i < to && !reply.isCut; i++) {
+  for (let i = from; i < to && !reply.isTruncated; i++) {
     const start = starts[order[i]];
     const end = start + lengths[order[i]];
     if (each === 0) reply.bulk(bytes, start, end);

@@ -2,7 +2,7 @@
  * Parsers for the coordinates, distances and units in geo command arguments. Each parser writes its own error reply.
  */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
@@ -19,7 +19,7 @@ function number(args: Args, index: number): number {
 }
 
 /** Writes the error reply and returns false, so that a parser can do both in its `return`. */
-export function refuse(reply: ReplyWriter, error: string): false {
+export function replyError(reply: ReplyWriter, error: string): false {
   reply.error(error);
   return false;
 }
@@ -28,9 +28,9 @@ export function refuse(reply: ReplyWriter, error: string): false {
 export function pointArgument(args: Args, index: number, point: GeoPoint, reply: ReplyWriter): boolean {
   point.longitude = number(args, index);
   point.latitude = number(args, index + 1);
-  if (Number.isNaN(point.longitude) || Number.isNaN(point.latitude)) return refuse(reply, ERR.NOT_FLOAT);
+  if (Number.isNaN(point.longitude) || Number.isNaN(point.latitude)) return replyError(reply, ERR.NOT_FLOAT);
   if (isValidPoint(point.longitude, point.latitude)) return true;
-  return refuse(reply, `ERR invalid longitude,latitude pair ${fixed(point.longitude)},${fixed(point.latitude)}`);
+  return replyError(reply, `ERR invalid longitude,latitude pair ${fixed(point.longitude)},${fixed(point.latitude)}`);
 }
 
 /** Formats a number like C's %f. */
@@ -53,8 +53,8 @@ export function unitArgument(args: Args, index: number, reply: ReplyWriter): num
 export function radiusArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = false;
   shape.radius = number(args, index);
-  if (Number.isNaN(shape.radius)) return refuse(reply, 'ERR need numeric radius');
-  if (shape.radius < 0) return refuse(reply, 'ERR radius cannot be negative');
+  if (Number.isNaN(shape.radius)) return replyError(reply, 'ERR need numeric radius');
+  if (shape.radius < 0) return replyError(reply, 'ERR radius cannot be negative');
   shape.meters = unitArgument(args, index + 1, reply);
   return !Number.isNaN(shape.meters);
 }
@@ -80,7 +80,7 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
     vertices[i * 2 + 1] = point.latitude;
   }
   shape.polygon = new GeoPolygon(vertices);
-  [shape.longitude, shape.latitude] = shape.polygon.middle();
+  [shape.longitude, shape.latitude] = shape.polygon.centroid();
   shape.isBox = false;
   return 1 + count * 2;
 }
@@ -89,10 +89,10 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
 export function boxArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = true;
   shape.width = number(args, index);
-  if (Number.isNaN(shape.width)) return refuse(reply, 'ERR need numeric width');
+  if (Number.isNaN(shape.width)) return replyError(reply, 'ERR need numeric width');
   shape.height = number(args, index + 1);
-  if (Number.isNaN(shape.height)) return refuse(reply, 'ERR need numeric height');
-  if (shape.width < 0 || shape.height < 0) return refuse(reply, 'ERR height or width cannot be negative');
+  if (Number.isNaN(shape.height)) return replyError(reply, 'ERR need numeric height');
+  if (shape.width < 0 || shape.height < 0) return replyError(reply, 'ERR height or width cannot be negative');
   shape.meters = unitArgument(args, index + 2, reply);
   return !Number.isNaN(shape.meters);
 }

@@ -14,7 +14,7 @@ import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.
 import { hasHexadecimal } from '../sorted-sets/sorted-set-arguments.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
 import { distanceText, memberPoint, replyCoordinates } from './geo.ts';
-import { boxArgument, pointArgument, polygonArgument, radiusArgument, refuse } from './geo-arguments.ts';
+import { boxArgument, pointArgument, polygonArgument, radiusArgument, replyError } from './geo-arguments.ts';
 
 const ORDER = { none: 0, ascending: 1, descending: 2 } as const;
 
@@ -92,7 +92,7 @@ class GeoFinder {
     } else {
       // If the key does not exist, skip the member and the radius; only the options are validated.
       if (ctx.entry === 0) return true;
-      if (!memberPoint(ctx, args, 2, this.centre)) return refuse(reply, NO_MEMBER);
+      if (!memberPoint(ctx, args, 2, this.centre)) return replyError(reply, NO_MEMBER);
     }
     this.takeCentre();
     return radiusArgument(args, form.options - 2, this.shape, reply);
@@ -124,7 +124,7 @@ class GeoFinder {
     if (left >= 1 && args.equalsIgnoreCase(i, 'count')) {
       this.count = longArgument(args, i + 1, reply);
       if (Number.isNaN(this.count)) return 0;
-      return this.count > 0 || refuse(reply, 'ERR COUNT must be > 0') ? 2 : 0;
+      return this.count > 0 || replyError(reply, 'ERR COUNT must be > 0') ? 2 : 0;
     }
     if (form.stores === 'by option' && left >= 1) {
       const byDistance = args.equalsIgnoreCase(i, 'storedist');
@@ -151,11 +151,11 @@ class GeoFinder {
       return 1;
     }
     // BYPOLYGON defines both the centre and the shape, so no other FROM or BY option may follow it.
-    if (this.shape.polygon !== null) return refuse(reply, ERR.SYNTAX) ? 1 : 0;
+    if (this.shape.polygon !== null) return replyError(reply, ERR.SYNTAX) ? 1 : 0;
     if (left >= 1 && !this.hasPoint && args.equalsIgnoreCase(i, 'frommember')) {
       this.hasMember = true;
       if (ctx.entry === 0) return 2;
-      if (!memberPoint(ctx, args, i + 1, this.centre)) return refuse(reply, NO_MEMBER) ? 2 : 0;
+      if (!memberPoint(ctx, args, i + 1, this.centre)) return replyError(reply, NO_MEMBER) ? 2 : 0;
       this.takeCentre();
       return 2;
     }
@@ -274,10 +274,10 @@ export function search(ctx: CommandContext, args: Args, form: SearchForm, reply:
   const result = finder.storedResult();
   // Journal the result instead of the command if Redis 7 could not reproduce it: Redis 7 does not support BYPOLYGON,
   // and its sine function, on which distances depend, may differ in the last bit.
-  const isForeign = finder.shape.polygon !== null || finder.storesDistances;
+  const isNotPortable = finder.shape.polygon !== null || finder.storesDistances;
   // Also journal the result if an argument is a hexadecimal number, which Valkey rejects. A member or key name that
   // merely looks like one is a harmless false positive.
-  const mayDiffer = isForeign || hasHexadecimal(args, form.source + 1, args.count);
+  const mayDiffer = isNotPortable || hasHexadecimal(args, form.source + 1, args.count);
   storeCollected(ctx, args, finder.storeKey, result, event, mayDiffer, reply, result.count);
 }
 

@@ -34,14 +34,14 @@ const MAX_EXPIRED_FIELDS = 1024;
  */
 export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedRead(ctx, 1, HASH, reply)) return false;
-  if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) removeLapsed(ctx);
+  if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) deleteExpiredFields(ctx);
   return true;
 }
 
 /** Like `readHash`, but looks the key up for writing. */
 export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, HASH, reply)) return false;
-  if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) removeLapsed(ctx);
+  if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) deleteExpiredFields(ctx);
   return true;
 }
 
@@ -49,7 +49,7 @@ export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
  * Deletes the expired fields of the open hash, and the key if no field remains. Does nothing in a read view (CLIENT
  * SNAPSHOT).
  */
-function removeLapsed(ctx: CommandContext): void {
+function deleteExpiredFields(ctx: CommandContext): void {
   if (ctx.readView !== null) return;
   const { ks } = ctx;
   const fields = ks.values.hashes.allFields();

@@ -55,22 +55,22 @@ export class FieldBlock {
    * a bad number. Returns the index of the block's last argument, or 0 after an error reply.
    */
   read(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
-    if (this.at !== 0) return refuse(reply, 'ERR FIELDS keyword specified multiple times');
+    if (this.at !== 0) return replyError(reply, 'ERR FIELDS keyword specified multiple times');
     const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
-    if (!(count > 0 && count <= MAX_FIELDS)) return refuse(reply, notPositive);
+    if (!(count > 0 && count <= MAX_FIELDS)) return replyError(reply, notPositive);
     this.at = at;
     this.count = count;
     const last = at + 1 + count * step;
-    return last < args.count ? last : refuse(reply, 'ERR wrong number of arguments');
+    return last < args.count ? last : replyError(reply, 'ERR wrong number of arguments');
   }
 
   /** Returns true if a block has been read, or false after an error reply. */
   isComplete(reply: ReplyWriter): boolean {
-    return this.at !== 0 || refuse(reply, MISPLACED) > 0;
+    return this.at !== 0 || replyError(reply, MISPLACED) > 0;
   }
 }
 
-function refuse(reply: ReplyWriter, error: string): 0 {
+function replyError(reply: ReplyWriter, error: string): 0 {
   reply.error(error);
   return 0;
 }

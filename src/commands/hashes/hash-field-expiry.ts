@@ -6,7 +6,7 @@
  * affected fields.
  */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
@@ -206,14 +206,14 @@ function expireField(
   const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   if (position === 0) return NO_FIELD;
   if (!isAllowed(condition, expiry, hashes.expiryAt(position))) return NOT_MET;
-  return giveExpiry(ctx, hashes, args, arg, position, expiry);
+  return setFieldExpiry(ctx, hashes, args, arg, position, expiry);
 }
 
 /**
  * Sets the expiry time of the field in argument `arg`, which is at `position`, and returns DONE. If that time has
  * already passed, deletes the field instead and returns DELETED.
  */
-export function giveExpiry(
+export function setFieldExpiry(
   ctx: CommandContext,
   hashes: Hashes,
   args: Args,

@@ -5,12 +5,12 @@ import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
-import { FieldOutcomes, giveExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';
-import { openNew, setPair } from './hash-write.ts';
+import { FieldOutcomes, setFieldExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';
+import { openNewHash, setPair } from './hash-write.ts';
 
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';
 const NO_TIME = 0;
@@ -29,7 +29,7 @@ const DELETED = 2;
  * The keyspace events of an HSETEX on a missing key whose expiry time has already passed. Redis creates the hash and
  * deletes it immediately; Skein only emits the same events.
  */
-const EVENTS_OF_BRIEF_HASH = [LIFE_EVENT.new, HASH_EVENT.hset, HASH_EVENT.hdel, GENERIC_EVENT.del];
+const EXPIRED_ON_CREATION_EVENTS = [LIFECYCLE_EVENT.new, HASH_EVENT.hset, HASH_EVENT.hdel, GENERIC_EVENT.del];
 
 const outcomes = new FieldOutcomes();
 
@@ -161,11 +161,11 @@ export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
       hashes.remove(position);
     }
   }
-  settleDeleted(ctx, args, 4, 1);
+  finishDeletions(ctx, args, 4, 1);
 }
 
 /** Signals and journals the removal of the fields whose outcome is DELETED, and stores the hash. */
-function settleDeleted(ctx: CommandContext, args: Args, first: number, step: number): void {
+function finishDeletions(ctx: CommandContext, args: Args, first: number, step: number): void {
   const deleted = outcomes.howMany(DELETED);
   if (deleted === 0) return;
   ctx.signalModified(1, HASH_EVENT.hdel, deleted);
@@ -190,7 +190,7 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     replyValue(ctx, args, first + i, reply);
     outcomes.put(i, changeExpiry(ctx, hashes, args, first + i, expiry));
   }
-  settleExpiries(ctx, args, expiry, first, 1);
+  finishExpiryChanges(ctx, args, expiry, first, 1);
 }
 
 /**
@@ -200,11 +200,11 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 function changeExpiry(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, expiry: number): number {
   if (expiry === NO_TIME) return persistField(hashes, args, arg);
   const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  return position === 0 ? NO_FIELD : giveExpiry(ctx, hashes, args, arg, position, expiry);
+  return position === 0 ? NO_FIELD : setFieldExpiry(ctx, hashes, args, arg, position, expiry);
 }
 
 /** Signals and journals the changed expiry times according to `outcomes`, and stores the hash. */
-function settleExpiries(ctx: CommandContext, args: Args, expiry: number, first: number, step: number): void {
+function finishExpiryChanges(ctx: CommandContext, args: Args, expiry: number, first: number, step: number): void {
   const done = outcomes.howMany(DONE);
   const removesExpiries = expiry === NO_TIME;
   if (done > 0) {
@@ -212,7 +212,7 @@ function settleExpiries(ctx: CommandContext, args: Args, expiry: number, first: 
     const name = removesExpiries ? 'HPERSIST' : 'HPEXPIREAT';
     outcomes.journal(ctx, args, name, removesExpiries ? -1 : expiry, DONE, first, step);
   }
-  if (outcomes.howMany(DELETED) > 0) settleDeleted(ctx, args, first, step);
+  if (outcomes.howMany(DELETED) > 0) finishDeletions(ctx, args, first, step);
   else if (done > 0) storeHash(ctx);
 }
 
@@ -225,7 +225,7 @@ export function hsetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!conditionHolds(ctx, hashes, args, first, pairs)) return reply.integer(0);
   const hasPassed = expiry !== NO_TIME && expiry <= ctx.expiryMs;
   if (hasPassed && ctx.entry === 0) {
-    for (const event of EVENTS_OF_BRIEF_HASH) ctx.signalModified(1, event, 0);
+    for (const event of EXPIRED_ON_CREATION_EVENTS) ctx.signalModified(1, event, 0);
     ctx.counters[COUNTER.expiredFields] += pairs;
     return reply.integer(1);
   }
@@ -261,7 +261,7 @@ function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: num
   ctx.counters[COUNTER.expiredFields] += pairs;
   ctx.signalModified(1, HASH_EVENT.hset, 0);
   if (outcomes.howMany(DELETED) === 0) ctx.signalModified(1, HASH_EVENT.hdel, 0);
-  settleDeleted(ctx, args, first, 2);
+  finishDeletions(ctx, args, first, 2);
 }
 
 function setPairs(
@@ -273,7 +273,7 @@ function setPairs(
   expiry: number,
   keepsExpiries: boolean,
 ): void {
-  if (ctx.entry === 0) openNew(ctx, hashes, args, first, pairs);
+  if (ctx.entry === 0) openNewHash(ctx, hashes, args, first, pairs);
   else hashes.expect(pairs);
   if (expiry !== NO_TIME) hashes.makeTimed();
   for (let i = 0; i < pairs; i++) {

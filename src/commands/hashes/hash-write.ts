@@ -31,7 +31,7 @@ export function hmset(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 function setPairs(ctx: CommandContext, args: Args, first: number, pairs: number, reply: ReplyWriter): number {
   if (!writeHash(ctx, reply) || !reserveForPairs(ctx, args, first, 2, pairs, reply)) return -1;
   const { hashes } = ctx.ks.values;
-  if (ctx.entry === 0) openNew(ctx, hashes, args, first, pairs);
+  if (ctx.entry === 0) openNewHash(ctx, hashes, args, first, pairs);
   else hashes.expect(pairs);
   let added = 0;
   for (let i = first; i < first + pairs * 2; i += 2) if (setPair(ctx, hashes, args, i, i + 1, false)) added++;
@@ -42,7 +42,7 @@ function setPairs(ctx: CommandContext, args: Args, first: number, pairs: number,
 }
 
 /** Creates and opens an empty hash whose encoding and capacity suit the `pairs` pairs starting at argument `first`. */
-export function openNew(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
+export function openNewHash(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   const { buf, starts, ends } = args;
   let bytes = 0;
   let longest = 0;
@@ -64,13 +64,13 @@ export function setPair(
   args: Args,
   field: number,
   value: number,
-  keeps: boolean,
+  keepsExpiry: boolean,
 ): boolean {
   const { buf, starts, ends } = args;
   const vStart = starts[value];
   const vEnd = ends[value];
   const given = vEnd - vStart > MAX_LATCHED_BYTES ? ctx.large.privateOf(value) : 0;
-  const isNew = hashes.set(buf, starts[field], ends[field], buf, vStart, vEnd, given, keeps);
+  const isNew = hashes.set(buf, starts[field], ends[field], buf, vStart, vEnd, given, keepsExpiry);
   if (given !== 0) ctx.large.linked(value);
   return isNew;
 }
@@ -83,7 +83,7 @@ export function hsetnx(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const lapsed = present !== 0 && hashes.isLapsed(present);
   if (present !== 0 && !lapsed) return reply.integer(0);
   if (!reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
-  if (ctx.entry === 0) openNew(ctx, hashes, args, 2, 1);
+  if (ctx.entry === 0) openNewHash(ctx, hashes, args, 2, 1);
   setPair(ctx, hashes, args, 2, 3, false);
   if (ctx.entry === 0) createHash(ctx, args);
   else storeHash(ctx);

@@ -13,12 +13,12 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
   ElementRegister,
-  forgetCardinality,
+  invalidateCachedCardinality,
   HeightHistogram,
   isDense,
   isHyperLogLog,
   rememberCardinality,
-  rememberedCardinality,
+  cachedCardinality,
   setDenseRegister,
 } from '../../storage/types/hyper-log-log/hyper-log-log.ts';
 import { HyperLogLogScratch } from '../../storage/types/hyper-log-log/hyper-log-log-scratch.ts';
@@ -94,7 +94,7 @@ function addToScratch(ctx: CommandContext, args: Args, first: number): number {
 
 /** Stores `scratch` as the value of key argument `arg`, with its cached cardinality invalidated. */
 function storeScratch(ctx: CommandContext, arg: number, old: number): void {
-  scratch.forgetCardinality();
+  scratch.invalidateCachedCardinality();
   storeBytes(ctx, arg, scratch.buf, scratch.length, KEEP_EXPIRY, old, true);
 }
 
@@ -106,7 +106,7 @@ function addToDense(ctx: CommandContext, args: Args, h: number): number {
     if (denseRegister(ks.vBuf, ks.vStart, register.index) >= register.height) continue;
     if (outcome === RAISE.kept) {
       resize(ctx, 1, h, ks.vEnd - ks.vStart);
-      forgetCardinality(ks.vBuf, ks.vStart);
+      invalidateCachedCardinality(ks.vBuf, ks.vStart);
       outcome = RAISE.raised;
     }
     setDenseRegister(ks.vBuf, ks.vStart, register.index, register.height);
@@ -138,7 +138,7 @@ export function pfcount(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const { ks } = ctx;
   if (h === 0) return reply.integer(0);
   if (!openHyperLogLog(ks, h, reply)) return;
-  const known = rememberedCardinality(ks.vBuf, ks.vStart);
+  const known = cachedCardinality(ks.vBuf, ks.vStart);
   if (known >= 0) return replyCardinality(known, reply);
   histogram.clear();
   if (isDense(ks.vBuf, ks.vStart)) histogram.addDense(ks.vBuf, ks.vStart);

@@ -26,7 +26,7 @@ export function pushEvent(atTail: boolean): KeyEvent {
  * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the
  * key if the list is empty, and signals `event`.
  */
-export function settleRemoval(ctx: CommandContext, arg: number, h: number, event: KeyEvent, changes: number): void {
+export function finishRemoval(ctx: CommandContext, arg: number, h: number, event: KeyEvent, changes: number): void {
   const { ks } = ctx;
   const { lists } = ks.values;
   if (lists.length() === 0) {

@@ -17,7 +17,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
+import { popEvent, pushEvent, finishRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
 /** Memory to reserve for new list nodes and hash table growth, in addition to the elements. */
@@ -39,18 +39,18 @@ export class MoveManyRequest {
   read(args: Args, options: number, reply: ReplyWriter): boolean {
     const fromTail = tailArgument(args, 3);
     const toTail = tailArgument(args, 4);
-    if (fromTail === null || toTail === null) return refuse(reply);
+    if (fromTail === null || toTail === null) return replySyntaxError(reply);
     this.fromTail = fromTail;
     this.toTail = toTail;
     this.count = 1;
     this.isExact = this.isReversed = false;
     if (args.count === options) return true;
     this.isExact = args.equalsIgnoreCase(options, 'exactly');
-    if (args.count !== options + 3 || !(this.isExact || args.equalsIgnoreCase(options, 'count'))) return refuse(reply);
+    if (args.count !== options + 3 || !(this.isExact || args.equalsIgnoreCase(options, 'count'))) return replySyntaxError(reply);
     this.count = atLeastArgument(args, options + 1, 1, reply, 'ERR count should be greater than 0');
     if (Number.isNaN(this.count)) return false;
     const oneByOne = args.equalsIgnoreCase(options + 2, 'obo');
-    if (!oneByOne && !args.equalsIgnoreCase(options + 2, 'bulk')) return refuse(reply);
+    if (!oneByOne && !args.equalsIgnoreCase(options + 2, 'bulk')) return replySyntaxError(reply);
     this.isReversed = oneByOne && fromTail === toTail;
     return true;
   }
@@ -61,7 +61,7 @@ export class MoveManyRequest {
   }
 }
 
-function refuse(reply: ReplyWriter): false {
+function replySyntaxError(reply: ReplyWriter): false {
   reply.error(ERR.SYNTAX);
   return false;
 }
@@ -148,7 +148,7 @@ function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boole
   lists.expect(count, memberBytes);
   // When pushing to the head, push the last element first, so that the elements end up in the intended order.
   visit(isReversed === toTail, (start, end) => lists.push(!toTail, block.bytes, start, end));
-  if (h === 0 && count > 1) lists.cutNew();
+  if (h === 0 && count > 1) lists.shrinkNew();
   const { root, encoding } = lists;
   const { buf, starts, ends } = ctx.args;
   if (h !== 0) ks.setStructure(ctx.db, h, root, encoding);
@@ -161,7 +161,7 @@ function remove(ctx: CommandContext, h: number, request: MoveManyRequest, index:
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));
   lists.removeRange(index, count);
-  settleRemoval(ctx, 1, h, popEvent(request.fromTail), 0);
+  finishRemoval(ctx, 1, h, popEvent(request.fromTail), 0);
 }
 
 function effectPush(ctx: CommandContext, args: Args, toTail: boolean, isReversed: boolean): void {

@@ -1,6 +1,6 @@
 /** LMOVE and RPOPLPUSH. BLMOVE and BRPOPLPUSH also use `moveElement`. */
 
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';
@@ -8,7 +8,7 @@ import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
-import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
+import { popEvent, pushEvent, finishRemoval, tailArgument } from './list-end.ts';
 import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';
 
@@ -16,7 +16,7 @@ import { effectPop } from './list-remove.ts';
 const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** A copy of the element being moved. A copy is needed because both lists change. */
-let carried = Buffer.alloc(256);
+let movedElement = Buffer.alloc(256);
 
 /**
  * Moves an element from key argument `from` to key argument `to`, and replies with it. Returns false if nothing has
@@ -37,7 +37,7 @@ export function moveElement(
   if (!typedWrite(ctx, to, TYPE_LIST, reply)) return false;
   const target = ctx.entry;
   const same = target === source && ctx.ks === sourceSpace;
-  const bytes = carry(ctx, from, source, fromTail);
+  const bytes = copyEndElement(ctx, from, source, fromTail);
   const ks = ctx.space(to);
   if (!ks.reserve(bytes * 2 + MOVE_CAPACITY_BYTES)) {
     reply.error(ERR.OOM);
@@ -45,13 +45,13 @@ export function moveElement(
   }
   const isOwnRecord = ks === sourceSpace && ctx.heldCount === 1;
   if (!isOwnRecord && !reserveRecord(ctx, ks, 1, bytes, reply)) return false;
-  reply.bulk(carried, 0, bytes);
+  reply.bulk(movedElement, 0, bytes);
   if (same) {
     rotate(ctx, source, bytes, fromTail, toTail);
     ctx.signalModified(to, pushEvent(toTail));
     ctx.signalModified(from, popEvent(fromTail), 0);
   } else {
-    pushBytes(ctx, to, target, carried, 0, bytes, toTail);
+    pushBytes(ctx, to, target, movedElement, 0, bytes, toTail);
     ctx.signalModified(to, pushEvent(toTail));
     ctx.space(from);
     removeEnd(ctx, from, source, fromTail);
@@ -61,12 +61,12 @@ export function moveElement(
   const effect = ctx.effect(to, 3);
   effect.argText(toTail ? 'RPUSH' : 'LPUSH');
   effect.arg(args.buf, args.starts[to], args.ends[to]);
-  effect.arg(carried, 0, bytes);
+  effect.arg(movedElement, 0, bytes);
   return true;
 }
 
 /** Copies the first or last element of the source list into `movedElement` and returns its length. */
-function carry(ctx: CommandContext, from: number, source: number, fromTail: boolean): number {
+function copyEndElement(ctx: CommandContext, from: number, source: number, fromTail: boolean): number {
   const ks = ctx.space(from);
   const { lists } = ks.values;
   lists.open(ks.structure(source), ks.encodingOf(source));
@@ -74,8 +74,8 @@ function carry(ctx: CommandContext, from: number, source: number, fromTail: bool
   lists.load();
   const { vBuf, vStart, vEnd } = lists.list;
   const bytes = vEnd - vStart;
-  if (carried.length < bytes) carried = newBuffer(bytes * 2);
-  vBuf.copy(carried, 0, vStart, vEnd);
+  if (movedElement.length < bytes) movedElement = newBuffer(bytes * 2);
+  vBuf.copy(movedElement, 0, vStart, vEnd);
   return bytes;
 }
 
@@ -84,7 +84,7 @@ function removeEnd(ctx: CommandContext, from: number, source: number, fromTail: 
   const { lists } = ks.values;
   lists.open(ks.structure(source), ks.encodingOf(source));
   lists.removeRange(fromTail ? lists.length() - 1 : 0, 1);
-  settleRemoval(ctx, from, source, popEvent(fromTail), 0);
+  finishRemoval(ctx, from, source, popEvent(fromTail), 0);
 }
 
 /** Moves the element within one list. It is pushed first, so the list never becomes empty. */
@@ -92,7 +92,7 @@ function rotate(ctx: CommandContext, h: number, bytes: number, fromTail: boolean
   const { ks } = ctx;
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.push(!toTail, carried, 0, bytes);
+  lists.push(!toTail, movedElement, 0, bytes);
   const count = lists.length();
   // If the copy was pushed to the end that is being popped, the original is now the second element from that end.
   const last = toTail ? count - 2 : count - 1;

@@ -62,7 +62,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
   else lists.open(ks.structure(h), ks.encodingOf(h));
   lists.expect(elements, bytes);
   for (let i = 2; i < args.count; i++) lists.push(!atTail, buf, starts[i], ends[i]);
-  if (h === 0 && elements > 1) lists.cutNew();
+  if (h === 0 && elements > 1) lists.shrinkNew();
   const count = lists.length();
   link(ctx, 1, h);
   ctx.signalModified(1, pushEvent(atTail), elements);

@@ -11,7 +11,7 @@ import { GENERIC_EVENT, LIST_EVENT } from '../../storage/keyspace/key-events.ts'
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { popEvent, settleRemoval, tailArgument } from './list-end.ts';
+import { popEvent, finishRemoval, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';
 
 /**
@@ -33,7 +33,7 @@ export function popElements(
   if (count === 1) {
     replyElement(lists, reply);
     lists.remove();
-    return settleRemoval(ctx, arg, entry, popEvent(atTail), 1);
+    return finishRemoval(ctx, arg, entry, popEvent(atTail), 1);
   }
   for (let left = count; left > 0; left--) {
     replyElement(lists, reply);
@@ -42,7 +42,7 @@ export function popElements(
     else lists.next();
   }
   lists.removeRange(atTail ? all - count : 0, count);
-  settleRemoval(ctx, arg, entry, popEvent(atTail), count);
+  finishRemoval(ctx, arg, entry, popEvent(atTail), count);
 }
 
 function listCount(ctx: CommandContext): number {
@@ -83,17 +83,17 @@ export class PopManyRequest {
     const where = this.firstKey + this.keys;
     const tail = where < args.count ? tailArgument(args, where) : null;
     this.count = 1;
-    if (tail === null) return refuse(reply);
+    if (tail === null) return replySyntaxError(reply);
     this.atTail = tail;
     if (args.count === where + 1) return true;
-    if (args.count < where + 3 || !args.equalsIgnoreCase(where + 1, 'count')) return refuse(reply);
+    if (args.count < where + 3 || !args.equalsIgnoreCase(where + 1, 'count')) return replySyntaxError(reply);
     this.count = atLeastArgument(args, where + 2, 1, reply, 'ERR count should be greater than 0');
     if (Number.isNaN(this.count)) return false;
-    return args.count === where + 3 || refuse(reply);
+    return args.count === where + 3 || replySyntaxError(reply);
   }
 }
 
-function refuse(reply: ReplyWriter): false {
+function replySyntaxError(reply: ReplyWriter): false {
   reply.error(ERR.SYNTAX);
   return false;
 }
@@ -163,7 +163,7 @@ export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     for (let more = true; more && removed < wanted && lists.find(buf, starts[3], ends[3]); removed++)
       more = lists.remove();
   }
-  if (removed > 0) settleRemoval(ctx, 1, entry, LIST_EVENT.lrem, removed);
+  if (removed > 0) finishRemoval(ctx, 1, entry, LIST_EVENT.lrem, removed);
   reply.integer(removed);
 }
 
@@ -209,6 +209,6 @@ export function ltrim(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   }
   cutRange(ks, last + 1, count - 1 - last);
   cutRange(ks, 0, first);
-  settleRemoval(ctx, 1, entry, LIST_EVENT.ltrim, count - (last - first + 1));
+  finishRemoval(ctx, 1, entry, LIST_EVENT.ltrim, count - (last - first + 1));
   reply.ok();
 }

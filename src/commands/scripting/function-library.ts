@@ -34,7 +34,7 @@ function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void 
 }
 
 /** Returns true if a shard other than shard 0 is replaying this record. Shard 0 has the same record and applies it. */
-function isRepeated(ctx: CommandContext): boolean {
+function isDuplicateRecord(ctx: CommandContext): boolean {
   return ctx.replaysRecords && ctx.held[0] !== 0;
 }
 
@@ -43,7 +43,7 @@ function isRepeated(ctx: CommandContext): boolean {
  * loaded. A cluster client sends a library to every node, but these nodes share their libraries, so the repetition is
  * not a conflict.
  */
-function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
+function isLoadedViaOtherNode(ctx: CommandContext, code: Buffer): boolean {
   if (!ctx.isAtNode) return false;
   const { store } = ctx.scripting!;
   store.sync();
@@ -66,7 +66,7 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
   if (ctx.replaysRecords) return replayLoad(ctx, code, reply);
-  const loaded = scripting!.libraries.add(code, mayReplace || cameByOtherNode(ctx, code), libraryBudget(ctx));
+  const loaded = scripting!.libraries.add(code, mayReplace || isLoadedViaOtherNode(ctx, code), libraryBudget(ctx));
   if (typeof loaded === 'string') return reply.error(loaded);
   record(ctx, ['FUNCTION', 'LOAD', 'REPLACE', code]);
   reply.bulkText(loaded.name);
@@ -75,7 +75,7 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
 function replayLoad(ctx: CommandContext, code: Buffer, reply: ReplyWriter): void {
   const named = libraryName(code);
   if (typeof named === 'string') return reply.error(named);
-  if (!isRepeated(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_CAPACITY);
+  if (!isDuplicateRecord(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_CAPACITY);
   reply.bulkText(named.name);
 }
 
@@ -83,7 +83,7 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   const name = args.text(2);
   const { store } = ctx.scripting!;
   store.sync();
-  if (!isRepeated(ctx)) {
+  if (!isDuplicateRecord(ctx)) {
     // A missing library is not an error in two cases. A cluster client sends this command to every node, and the first
     // node has already deleted the library for all. And a journal that an earlier version started with CONFIG SET
     // appendonly yes lacks the libraries that existed at that time.
@@ -99,7 +99,7 @@ export function functionFlush(ctx: CommandContext, args: Args, reply: ReplyWrite
   if (args.count > 3) return reply.error(wrongFormError(args, 'FUNCTION'));
   const isMode = args.count === 3 && (args.equalsIgnoreCase(2, 'sync') || args.equalsIgnoreCase(2, 'async'));
   if (args.count !== 2 && !isMode) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
-  if (!isRepeated(ctx)) {
+  if (!isDuplicateRecord(ctx)) {
     ctx.scripting!.store.flushLibraries();
     record(ctx, ['FUNCTION', 'FLUSH']);
   }
@@ -168,7 +168,7 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
   for (const code of codes) {
     const loaded = scripting.libraries.add(
       code,
-      policy === 'replace' || cameByOtherNode(ctx, code),
+      policy === 'replace' || isLoadedViaOtherNode(ctx, code),
       libraryBudget(ctx),
     );
     if (typeof loaded !== 'string') continue;

@@ -75,7 +75,7 @@ export function killRunning(session: Session, kind: number, reply: ReplyWriter):
  * Returns the BUSY error if a script has exceeded `busy-reply-threshold`, otherwise null. For commands that the gate
  * admits during a slow script, but that are allowed only with certain arguments, such as SHUTDOWN NOSAVE.
  */
-export function busyRefusal({ server }: Session): string | null {
+export function slowScriptError({ server }: Session): string | null {
   const { store } = server.scripting;
   const threshold = server.settings.number('busy-reply-threshold');
   const thread = threshold > 0 ? store.slowThread(threshold, server.uptimeMs()) : 0;

@@ -49,7 +49,7 @@ const ONE_SHARD = ['request_policy:all_shards', 'response_policy:one_succeeded']
 /**
  * Placeholder handler for the EVAL and FCALL commands. It is never called, because the dispatcher executes them itself.
  */
-function runElsewhere(): void {
+function unreachableHandler(): void {
   throw new Error('script commands must be executed by the dispatcher, not by their handler');
 }
 
@@ -69,7 +69,7 @@ function scriptRunner(name: string, since: string, what: string, first: string, 
       arguments: [text(first), integer('numkeys'), optional(several(keyArgument())), optional(several(text('arg')))],
       runsOnClientThread: true,
       runsScript: true,
-      session: runElsewhere,
+      session: unreachableHandler,
     },
   );
 }
@@ -77,7 +77,7 @@ function scriptRunner(name: string, since: string, what: string, first: string, 
 const WORST = 'We cannot tell how the keys will be used so we assume the worst, RW and UPDATE';
 const WORST_RO = 'We cannot tell how the keys will be used so we assume the worst, RO and ACCESS';
 
-function part(
+function subcommand(
   name: string,
   arity: number,
   flags: FlagName[],
@@ -93,32 +93,32 @@ const ASYNC_OR_SYNC = optional(oneOf('async', token('ASYNC'), token('SYNC')));
 const FLUSH_MODES: [string, string][] = [['6.2.0', 'Added `ASYNC` and `SYNC`.']];
 
 const SCRIPT_PARTS: CommandSpec[] = [
-  part('flush', -2, ['noscript'], '2.6.0', 'Clears the script cache.', 'O(N) for N scripts', {
+  subcommand('flush', -2, ['noscript'], '2.6.0', 'Clears the script cache.', 'O(N) for N scripts', {
     session: scriptFlush,
     tips: ALL_NODES,
     history: FLUSH_MODES,
     arguments: [{ ...ASYNC_OR_SYNC, since: '6.2.0' }],
   }),
   helpCommand('SCRIPT', '5.0.0', 'scripting', ['scripting'], SCRIPT_HELP),
-  part('exists', -3, ['noscript'], '2.6.0', 'Checks which scripts are cached.', 'O(N) for N scripts', {
+  subcommand('exists', -3, ['noscript'], '2.6.0', 'Checks which scripts are cached.', 'O(N) for N scripts', {
     session: scriptExists,
     tips: ['request_policy:all_shards', 'response_policy:agg_logical_and'],
     arguments: [several(text('sha1'))],
   }),
-  part('show', 3, ['noscript', 'stale'], '8.0.0', 'Returns the source of a cached script.', 'O(N) for N bytes', {
+  subcommand('show', 3, ['noscript', 'stale'], '8.0.0', 'Returns the source of a cached script.', 'O(N) for N bytes', {
     session: scriptShow,
     arguments: [text('sha1')],
   }),
-  part('debug', 3, ['noscript'], '3.2.0', 'Sets the debug mode of scripts.', 'O(1)', {
+  subcommand('debug', 3, ['noscript'], '3.2.0', 'Sets the debug mode of scripts.', 'O(1)', {
     session: scriptDebug,
     arguments: [{ name: 'mode', type: 'oneof', arguments: [token('YES'), token('SYNC'), token('NO')] }],
   }),
-  part('load', 3, ['noscript', 'stale'], '2.6.0', 'Caches a script without running it.', 'O(N) for N bytes', {
+  subcommand('load', 3, ['noscript', 'stale'], '2.6.0', 'Caches a script without running it.', 'O(N) for N bytes', {
     session: scriptLoad,
     tips: ALL_NODES,
     arguments: [text('script')],
   }),
-  part('kill', 2, ['noscript', 'allow_busy'], '2.6.0', 'Terminates the running script.', 'O(1)', {
+  subcommand('kill', 2, ['noscript', 'allow_busy'], '2.6.0', 'Terminates the running script.', 'O(1)', {
     session: (session, _args, reply) => killRunning(session, RUNS.script, reply),
     duringScript: true,
     tips: ONE_SHARD,
@@ -135,38 +135,38 @@ const FUNCTION_PARTS: CommandSpec[] = [
     runsOnClientThread: true,
     run: functionRestore,
   }),
-  part('help', 2, ['loading', 'stale'], '7.0.0', 'Lists the subcommands.', 'O(1)', { session: functionHelp }),
-  part('list', -2, ['noscript'], '7.0.0', 'Lists libraries and their functions.', 'O(N) for N functions', {
+  subcommand('help', 2, ['loading', 'stale'], '7.0.0', 'Lists the subcommands.', 'O(1)', { session: functionHelp }),
+  subcommand('list', -2, ['noscript'], '7.0.0', 'Lists libraries and their functions.', 'O(N) for N functions', {
     session: functionList,
     tips: ['nondeterministic_output_order'],
     arguments: [option('LIBRARYNAME', text('library-name-pattern')), optionalToken('WITHCODE')],
   }),
-  part('load', -3, ['write', 'denyoom', 'noscript'], '7.0.0', 'Loads a library.', 'O(1)', {
+  subcommand('load', -3, ['write', 'denyoom', 'noscript'], '7.0.0', 'Loads a library.', 'O(1)', {
     runsOnClientThread: true,
     run: functionLoad,
     reach: 'all',
     tips: ALL_SHARDS,
     arguments: [optionalToken('REPLACE'), text('function-code')],
   }),
-  part('kill', 2, ['noscript', 'allow_busy'], '7.0.0', 'Terminates the running function.', 'O(1)', {
+  subcommand('kill', 2, ['noscript', 'allow_busy'], '7.0.0', 'Terminates the running function.', 'O(1)', {
     session: functionKill,
     duringScript: true,
     tips: ONE_SHARD,
   }),
-  part('flush', -2, ['write', 'noscript'], '7.0.0', 'Deletes all libraries.', 'O(N) for N functions', {
+  subcommand('flush', -2, ['write', 'noscript'], '7.0.0', 'Deletes all libraries.', 'O(N) for N functions', {
     run: functionFlush,
     reach: 'all',
     tips: ALL_SHARDS,
     arguments: [ASYNC_OR_SYNC],
   }),
-  part('delete', 3, ['write', 'noscript'], '7.0.0', 'Deletes a library.', 'O(1)', {
+  subcommand('delete', 3, ['write', 'noscript'], '7.0.0', 'Deletes a library.', 'O(1)', {
     runsOnClientThread: true,
     run: functionDelete,
     reach: 'all',
     tips: ALL_SHARDS,
     arguments: [text('library-name')],
   }),
-  part('dump', 2, ['noscript'], '7.0.0', 'Serializes all libraries.', 'O(N) for N functions', {
+  subcommand('dump', 2, ['noscript'], '7.0.0', 'Serializes all libraries.', 'O(N) for N functions', {
     session: functionDump,
   }),
   command('stats', '7.0.0', 2, ['noscript', 'allow_busy'], [], {

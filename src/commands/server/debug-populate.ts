@@ -1,6 +1,6 @@
 /** DEBUG POPULATE: creates many keys for tests. */
 
-import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';

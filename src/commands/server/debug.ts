@@ -31,7 +31,7 @@ export function debugReplicate(session: Session, args: Args, reply: ReplyWriter)
 }
 
 export function debugChangeReplId(session: Session, _args: Args, reply: ReplyWriter): void {
-  session.server.replication.forgetIds(newHistoryId());
+  session.server.replication.resetReplicationIds(newHistoryId());
   reply.ok();
 }
 
@@ -96,7 +96,7 @@ export function debugStringmatch(_session: Session, args: Args, reply: ReplyWrit
 }
 
 /** Accepts and ignores DEBUG subcommands that control Redis internals which Skein does not have. */
-export function debugNothing(_session: Session, args: Args, reply: ReplyWriter): void {
+export function debugIgnored(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count < 3) reply.error(wrongFormError(args, 'DEBUG'));
   else reply.ok();
 }

@@ -29,7 +29,7 @@ export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
  * Returns true if the flush mode is absent, SYNC or ASYNC. In every mode the keys disappear immediately, and a large
  * data set is freed incrementally.
  */
-function flushModeFits(args: Args): boolean {
+function isValidFlushMode(args: Args): boolean {
   return (
     args.count === 1 || (args.count === 2 && (args.equalsIgnoreCase(1, 'sync') || args.equalsIgnoreCase(1, 'async')))
   );
@@ -56,7 +56,7 @@ function freeSome(ctx: CommandContext, args: Args): void {
 }
 
 export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!flushModeFits(args)) return reply.error(ERR.SYNTAX);
+  if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHDB');
   for (let i = 0; i < ctx.heldCount; i++) flushDatabase(ctx, ctx.spaceOf(ctx.held[i]), ctx.db);
   ctx.dirty++;
@@ -65,7 +65,7 @@ export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!flushModeFits(args)) return reply.error(ERR.SYNTAX);
+  if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHALL');
   for (let i = 0; i < ctx.heldCount; i++) {
     const ks = ctx.spaceOf(ctx.held[i]);

@@ -132,8 +132,8 @@ export function hotkeysGet({ server }: Session, _args: Args, reply: ReplyWriter)
     reply.integer(Math.round(number));
   }
   for (const [isShown, name, keys] of [
-    [byTime, 'by-cpu-time-us', report.dearest],
-    [byTraffic, 'by-net-bytes', report.busiest],
+    [byTime, 'by-cpu-time-us', report.topByTime],
+    [byTraffic, 'by-net-bytes', report.topByTraffic],
   ] as const) {
     if (!isShown) continue;
     reply.bulkText(name);

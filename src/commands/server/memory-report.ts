@@ -3,7 +3,7 @@
  * omitted. The numbers are read without latches, so they are not a consistent snapshot across shards.
  */
 
-import { PURGE_STEP_BYTES } from '../../../native-free-shm/memory/pool-keeper.ts';
+import { PURGE_STEP_BYTES } from '../../../native-free-shm/memory/pool-maintainer.ts';
 import type { ServerContext, Session } from '../../engine/api/session/session.ts';
 import { MemoryUse, poolsOf, slotIndexBytes, sum, tableBytes } from '../../engine/stats/memory-use.ts';
 import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';

@@ -5,7 +5,7 @@ import type { Session } from '../../engine/api/session/session.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { busyRefusal } from '../scripting/script-cache.ts';
+import { slowScriptError } from '../scripting/script-cache.ts';
 
 const BGSAVE_OPTIONS = ['schedule', 'cancel'] as const;
 
@@ -63,7 +63,7 @@ export function shutdown(session: Session, args: Args, reply: ReplyWriter): void
     else return reply.error(ERR.SYNTAX);
   }
   const control = session.server.control;
-  const refusal = save === false ? null : busyRefusal(session);
+  const refusal = save === false ? null : slowScriptError(session);
   if (refusal !== null) return reply.error(refusal);
   if (!abort) return control.ask(session, { kind: 'shutdown', request: { save, now, force } });
   if (save !== null || now || force) return reply.error(ERR.SYNTAX);

@@ -201,10 +201,10 @@ let isApproximate = false;
  * Parses the arguments of SINTERCARD, SUNIONCARD or SDIFFCARD and looks up the keys. Returns false after an error
  * reply.
  */
-function openCounted(ctx: CommandContext, args: Args, mayEstimate: boolean, reply: ReplyWriter): boolean {
+function parseCardinalityCommand(ctx: CommandContext, args: Args, mayEstimate: boolean, reply: ReplyWriter): boolean {
   const keys = atLeastArgument(args, 1, 1, reply, 'ERR numkeys should be greater than 0');
   if (Number.isNaN(keys)) return false;
-  if (keys > args.count - 2) return refuse(reply, "ERR Number of keys can't be greater than number of args");
+  if (keys > args.count - 2) return replyError(reply, "ERR Number of keys can't be greater than number of args");
   limit = 0;
   isApproximate = false;
   for (let i = 2 + keys; i < args.count; i++) {
@@ -212,32 +212,32 @@ function openCounted(ctx: CommandContext, args: Args, mayEstimate: boolean, repl
       isApproximate = true;
       continue;
     }
-    if (i + 1 >= args.count || !args.equalsIgnoreCase(i, 'limit')) return refuse(reply, ERR.SYNTAX);
+    if (i + 1 >= args.count || !args.equalsIgnoreCase(i, 'limit')) return replyError(reply, ERR.SYNTAX);
     limit = atLeastArgument(args, ++i, 0, reply, "ERR LIMIT can't be negative");
     if (Number.isNaN(limit)) return false;
   }
   return openInputs(ctx, 2, 1 + keys, reply);
 }
 
-function refuse(reply: ReplyWriter, error: string): false {
+function replyError(reply: ReplyWriter, error: string): false {
   reply.error(error);
   return false;
 }
 
 export function sintercard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openCounted(ctx, args, false, reply)) return;
+  if (!parseCardinalityCommand(ctx, args, false, reply)) return;
   intersect(SINK.nowhere, limit, reply);
   reply.integer(found);
 }
 
 export function sdiffcard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openCounted(ctx, args, false, reply)) return;
+  if (!parseCardinalityCommand(ctx, args, false, reply)) return;
   subtract(SINK.nowhere, limit, reply);
   reply.integer(found);
 }
 
 export function sunioncard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openCounted(ctx, args, true, reply)) return;
+  if (!parseCardinalityCommand(ctx, args, true, reply)) return;
   if (isApproximate) {
     const estimate = estimateUnion();
     return reply.integer(limit === 0 ? estimate : Math.min(estimate, limit));

@@ -139,7 +139,7 @@ function combiner(name: string, summary: string, complexity: string, run: DataHa
 }
 
 /** Describes SINTERSTORE, SUNIONSTORE or SDIFFSTORE. */
-function storer(
+function storeSpec(
   name: string,
   ownFlag: 'RW' | 'OW',
   summary: string,
@@ -175,7 +175,7 @@ function counter(
 const COMBINERS: CommandSpec[] = [
   combiner('sinter', 'Returns the members that are in all of the sets.', INTERSECTION, sinter),
   counter('sintercard', '7.0.0', 'Counts the members that are in all of the sets.', INTERSECTION, [], sintercard),
-  storer('sinterstore', 'RW', 'Stores the members that are in all of the sets.', INTERSECTION, sinterstore),
+  storeSpec('sinterstore', 'RW', 'Stores the members that are in all of the sets.', INTERSECTION, sinterstore),
   combiner('sunion', 'Returns the members that are in any of the sets.', ALL_MEMBERS, sunion),
   counter(
     'sunioncard',
@@ -185,7 +185,7 @@ const COMBINERS: CommandSpec[] = [
     [optionalToken('APPROX')],
     sunioncard,
   ),
-  storer('sunionstore', 'OW', 'Stores the members that are in any of the sets.', ALL_MEMBERS, sunionstore),
+  storeSpec('sunionstore', 'OW', 'Stores the members that are in any of the sets.', ALL_MEMBERS, sunionstore),
   combiner('sdiff', 'Returns the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiff),
   counter(
     'sdiffcard',
@@ -195,7 +195,7 @@ const COMBINERS: CommandSpec[] = [
     [],
     sdiffcard,
   ),
-  storer('sdiffstore', 'OW', 'Stores the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiffstore),
+  storeSpec('sdiffstore', 'OW', 'Stores the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiffstore),
 ];
 
 export const SET_COMMANDS: readonly CommandSpec[] = [...WRITERS, ...READERS, ...COMBINERS];

@@ -13,7 +13,7 @@ import { GENERIC_EVENT, SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
-import { settleRemoval } from './set-store.ts';
+import { finishRemoval } from './set-store.ts';
 
 /** The max number of members that one journal record of SPOP removes. */
 const MEMBERS_PER_RECORD = 1024;
@@ -21,7 +21,7 @@ const MEMBERS_PER_RECORD = 1024;
  * SRANDMEMBER uses rejection sampling if a hash table set contains at least this many times the requested number of
  * distinct members. Otherwise it selects them in one pass over the set.
  */
-const FEW_OF = 3;
+const REJECTION_SAMPLING_RATIO = 3;
 /** The number of members that SPOP samples to estimate the size of its journal record. */
 const SAMPLED_MEMBERS = 4;
 
@@ -85,7 +85,7 @@ function popSome(ctx: CommandContext, args: Args, entry: number, count: number, 
     }
     left -= members;
   }
-  settleRemoval(ctx, 1, entry, sets, SET_EVENT.spop, count);
+  finishRemoval(ctx, 1, entry, sets, SET_EVENT.spop, count);
 }
 
 export function srandmember(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -125,7 +125,7 @@ function replyDistinct(
   const present = sets.count(root, encoding);
   const wanted = Math.min(count, present);
   reply.array(wanted);
-  if (encoding === SET_ENCODING.table && wanted * FEW_OF <= present) return replyPicked(ctx, sets, root, wanted, reply);
+  if (encoding === SET_ENCODING.table && wanted * REJECTION_SAMPLING_RATIO <= present) return replyPicked(ctx, sets, root, wanted, reply);
   cursor.open(sets, root, encoding);
   for (let left = wanted, rest = present; left > 0; left--) {
     const gap = left === rest ? 0 : sampleGap(left, rest, ctx.random32() / 2 ** 32);

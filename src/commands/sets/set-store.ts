@@ -58,7 +58,7 @@ export function createSet(ctx: CommandContext, arg: number, sets: Sets): number 
  * Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if
  * the set is empty.
  */
-export function settleRemoval(
+export function finishRemoval(
   ctx: CommandContext,
   arg: number,
   entry: number,
@@ -78,7 +78,7 @@ export function settleRemoval(
  * Handles an empty result of a STORE command: replies 0 and deletes key argument `arg` if its entry `old` is not 0. If
  * `recordsValue` is true, the deletion is journaled instead of the command.
  */
-export function storeNothing(
+export function storeEmptyResult(
   ctx: CommandContext,
   arg: number,
   old: number,
@@ -111,7 +111,7 @@ export function storeMembers(
   const { sets } = ks.values;
   const { count, bytes, starts, lengths } = collector;
   const recordsValue = ctx.heldCount > 1;
-  if (count === 0) return storeNothing(ctx, arg, old, recordsValue, reply);
+  if (count === 0) return storeEmptyResult(ctx, arg, old, recordsValue, reply);
   const needed = sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES;
   const largest = Math.max(collector.longestBytes() * 2, PAGE_BLOCK_BYTES, count * 16);
   if (!ks.reserve(needed, Math.min(largest, needed))) return reply.error(ERR.OOM);

@@ -8,7 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_SET_MEMBER_BYTES } from '../../storage/types/sets/set-value.ts';
-import { createSet, reserveMembers, settleRemoval } from './set-store.ts';
+import { createSet, reserveMembers, finishRemoval } from './set-store.ts';
 
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_SET_MEMBER_BYTES} bytes at most`;
 
@@ -54,7 +54,7 @@ export function srem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     removed++;
     if (sets.count(sets.root, sets.encoding) === 0) break;
   }
-  if (removed > 0) settleRemoval(ctx, 1, entry, sets, SET_EVENT.srem, removed);
+  if (removed > 0) finishRemoval(ctx, 1, entry, sets, SET_EVENT.srem, removed);
   reply.integer(removed);
 }
 
@@ -76,7 +76,7 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (!reserveMembers(ctx, target, 1, end - start, reply)) return;
   // Remove first, so that key events come in Redis's order. The memory for the addition is already reserved.
   ctx.space(1).values.sets.remove(root, encoding, buf, start, end);
-  settleRemoval(ctx, 1, source, from.values.sets, SET_EVENT.srem, 1);
+  finishRemoval(ctx, 1, source, from.values.sets, SET_EVENT.srem, 1);
   const isNew = addTo(ctx, target, args);
   if (isNew) ctx.signalModified(2, SET_EVENT.sadd, 1);
   if (ctx.heldCount > 1) journalMove(ctx, args, isNew);

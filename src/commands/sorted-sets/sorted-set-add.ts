@@ -1,6 +1,6 @@
 /** ZADD and ZINCRBY. */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';

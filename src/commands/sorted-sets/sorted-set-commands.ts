@@ -155,8 +155,8 @@ const READERS: CommandSpec[] = [
     arguments: [KEY, text('min'), text('max')],
     run: zlexcount,
   }),
-  ranker('zrank', false),
-  ranker('zrevrank', true),
+  rankSpec('zrank', false),
+  rankSpec('zrevrank', true),
   command('zrandmember', '6.2.0', -2, ['readonly'], [oneKey(1, 'RO', 'access')], {
     summary: 'Returns random members.',
     complexity: 'O(N) for N members in the reply',
@@ -173,7 +173,7 @@ const READERS: CommandSpec[] = [
   }),
 ];
 
-function ranker(name: string, isReversed: boolean): CommandSpec {
+function rankSpec(name: string, isReversed: boolean): CommandSpec {
   return command(name, '2.0.0', -3, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {
     summary: `Returns the rank of a member, counted from the ${isReversed ? 'highest' : 'lowest'} score.`,
     complexity: LOG,
@@ -186,7 +186,7 @@ function ranker(name: string, isReversed: boolean): CommandSpec {
 const SORT_BY = optional(oneOf('sortby', token('BYSCORE'), token('BYLEX')));
 
 /** Builds the spec of ZRANGE or one of its deprecated variants. `options` lists the arguments after the key. */
-function ranger(
+function rangeSpec(
   name: string,
   since: string,
   by: number,
@@ -207,7 +207,7 @@ const RANGE_OPTIONS = [{ ...SORT_BY, since: '6.2.0' }, optionalToken('REV', '6.2
 const SCORE_RANGE = [double('min'), double('max'), optionalToken('WITHSCORES', '2.0.0'), limit()];
 
 const RANGES: CommandSpec[] = [
-  ranger('zrange', '1.2.0', BY.open, DIRECTION.open, [text('start'), text('stop'), ...RANGE_OPTIONS], {
+  rangeSpec('zrange', '1.2.0', BY.open, DIRECTION.open, [text('start'), text('stop'), ...RANGE_OPTIONS], {
     summary: 'Returns a range of members by rank, score or lexicographical order.',
     history: [['6.2.0', 'Added `REV`, `BYSCORE`, `BYLEX` and `LIMIT`.']],
   }),
@@ -225,12 +225,12 @@ const RANGES: CommandSpec[] = [
     ],
     run: zrangestore,
   }),
-  ranger('zrangebyscore', '1.0.5', BY.score, DIRECTION.forward, SCORE_RANGE, {
+  rangeSpec('zrangebyscore', '1.0.5', BY.score, DIRECTION.forward, SCORE_RANGE, {
     summary: 'Returns the members with scores in a range.',
     history: [['2.0.0', 'Added `WITHSCORES`.']],
     ...deprecated('6.2.0', '`ZRANGE` with the `BYSCORE` argument'),
   }),
-  ranger(
+  rangeSpec(
     'zrevrangebyscore',
     '2.2.0',
     BY.score,
@@ -242,15 +242,15 @@ const RANGES: CommandSpec[] = [
       ...deprecated('6.2.0', '`ZRANGE` with the `REV` and `BYSCORE` arguments'),
     },
   ),
-  ranger('zrangebylex', '2.8.9', BY.lex, DIRECTION.forward, [text('min'), text('max'), limit()], {
+  rangeSpec('zrangebylex', '2.8.9', BY.lex, DIRECTION.forward, [text('min'), text('max'), limit()], {
     summary: 'Returns the members in a lexicographical range, if all scores are equal.',
     ...deprecated('6.2.0', '`ZRANGE` with the `BYLEX` argument'),
   }),
-  ranger('zrevrangebylex', '2.8.9', BY.lex, DIRECTION.reverse, [text('max'), text('min'), limit()], {
+  rangeSpec('zrevrangebylex', '2.8.9', BY.lex, DIRECTION.reverse, [text('max'), text('min'), limit()], {
     summary: 'Returns the members in a lexicographical range, in reverse order.',
     ...deprecated('6.2.0', '`ZRANGE` with the `REV` and `BYLEX` arguments'),
   }),
-  ranger('zrevrange', '1.2.0', BY.rank, DIRECTION.reverse, [integer('start'), integer('stop'), WITHSCORES], {
+  rangeSpec('zrevrange', '1.2.0', BY.rank, DIRECTION.reverse, [integer('start'), integer('stop'), WITHSCORES], {
     summary: 'Returns the members in a range of ranks, highest score first.',
     ...deprecated('6.2.0', '`ZRANGE` with the `REV` argument'),
   }),
@@ -282,7 +282,7 @@ function combiner(
   });
 }
 
-function storer(
+function storeSpec(
   name: 'zunionstore' | 'zinterstore' | 'zdiffstore',
   since: string,
   summary: string,
@@ -319,9 +319,9 @@ const COMBINATIONS: CommandSpec[] = [
   ),
   combiner('zdiff', '6.2.0', 'Returns the difference of sorted sets.', DIFF_COMPLEXITY, [WITHSCORES], diff),
   combiner('zintercard', '7.0.0', 'Counts the members in the intersection of sorted sets.', INTER_COMPLEXITY, [LIMIT], inter, true),
-  storer('zunionstore', '2.0.0', 'Stores the union of sorted sets.', UNION_COMPLEXITY, WEIGHED, union),
-  storer('zinterstore', '2.0.0', 'Stores the intersection of sorted sets.', INTER_COMPLEXITY, WEIGHED, inter),
-  storer('zdiffstore', '6.2.0', 'Stores the difference of sorted sets.', DIFF_COMPLEXITY, [], diff),
+  storeSpec('zunionstore', '2.0.0', 'Stores the union of sorted sets.', UNION_COMPLEXITY, WEIGHED, union),
+  storeSpec('zinterstore', '2.0.0', 'Stores the intersection of sorted sets.', INTER_COMPLEXITY, WEIGHED, inter),
+  storeSpec('zdiffstore', '6.2.0', 'Stores the difference of sorted sets.', DIFF_COMPLEXITY, [], diff),
 ];
 
 export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [

@@ -9,7 +9,7 @@ import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
-import { settleRemoval } from './sorted-set-store.ts';
+import { finishRemoval } from './sorted-set-store.ts';
 
 /** Runs ZPOPMIN and ZPOPMAX. */
 export function zpop(ctx: CommandContext, args: Args, isMax: boolean, reply: ReplyWriter): void {
@@ -49,7 +49,7 @@ export function popElements(
   const all = sets.count(root, encoding);
   replyElements(sets, root, encoding, isMax ? all - 1 : 0, count, isMax, inPairs, reply);
   sets.removeRange(root, encoding, isMax ? all - count : 0, count);
-  settleRemoval(ctx, arg, sets, isMax ? SORTED_SET_EVENT.zpopmax : SORTED_SET_EVENT.zpopmin, count);
+  finishRemoval(ctx, arg, sets, isMax ? SORTED_SET_EVENT.zpopmax : SORTED_SET_EVENT.zpopmin, count);
 }
 
 function replyElements(

@@ -9,7 +9,7 @@ import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent, SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
 import { hasHexadecimal, parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
-import { settleRemoval } from './sorted-set-store.ts';
+import { finishRemoval } from './sorted-set-store.ts';
 
 const scoreRange = new ScoreRange();
 const lexRange = new LexRange();
@@ -30,7 +30,7 @@ export function zrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     if (sets.count(root, encoding) === 0) break;
   }
   sets.root = root;
-  if (removed > 0) settleRemoval(ctx, 1, sets, SORTED_SET_EVENT.zrem, removed);
+  if (removed > 0) finishRemoval(ctx, 1, sets, SORTED_SET_EVENT.zrem, removed);
   reply.integer(removed);
 }
 
@@ -52,9 +52,9 @@ function removeRanks(ctx: CommandContext, from: number, to: number, event: KeyEv
     ctx.signalModified(1, GENERIC_EVENT.del, 0);
     return;
   }
-  if (sets.leaveBehind(root, encoding, from, removed)) ks.values.drop(TYPE_SORTED_SET, root, encoding);
+  if (sets.removeRangeByCopy(root, encoding, from, removed)) ks.values.drop(TYPE_SORTED_SET, root, encoding);
   else sets.removeRange(root, encoding, from, removed);
-  settleRemoval(ctx, 1, sets, event, removed);
+  finishRemoval(ctx, 1, sets, event, removed);
 }
 
 export function zremrangebyrank(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -10,7 +10,7 @@ import { NO_EXPIRY, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
-import { storeNothing } from '../sets/set-store.ts';
+import { storeEmptyResult } from '../sets/set-store.ts';
 
 /** The memory that the executor reserves for each command is enough up to these limits. */
 const FEW_MEMBERS = 64;
@@ -36,7 +36,7 @@ export function reserveMembers(ctx: CommandContext, members: number, memberBytes
  * Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if
  * the set is empty.
  */
-export function settleRemoval(
+export function finishRemoval(
   ctx: CommandContext,
   arg: number,
   sets: SortedSets,
@@ -71,7 +71,7 @@ export function storeCollected(
   const sets = ks.values.sortedSets;
   const { count } = collector;
   const recordsValue = mayDiffer || ctx.heldCount > 1;
-  if (count === 0) return storeNothing(ctx, arg, old, recordsValue, reply);
+  if (count === 0) return storeEmptyResult(ctx, arg, old, recordsValue, reply);
   const longest = collector.longestBytes();
   const largest = Math.max(longest, 1 << 17) + FEW_BYTES;
   if (!ks.reserve(sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES, largest))

@@ -50,7 +50,7 @@ function chooseId(nowMs: number): boolean {
  * Chooses the ID of the new entry and validates the entry. Returns an error message if it cannot be added, otherwise
  * null.
  */
-function refusal(streams: Streams, root: number, nowMs: number, bytes: number): string | null {
+function prepareEntry(streams: Streams, root: number, nowMs: number, bytes: number): string | null {
   if (root === 0) lastId.setZero();
   else streams.loadId(root, STREAM_LAST_ID, lastId);
   if (lastId.isMax()) return 'ERR The stream has exhausted the last possible ID, unable to add more items';
@@ -75,14 +75,14 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (isIdempotent) {
     idempotent.open(args, first);
     if (trimming.idForm === ID_FORM.none && idempotent.find(ctx, streams, root, id))
-      return repeated(ctx, args, streams, root, reply);
+      return replyDuplicate(ctx, args, streams, root, reply);
     // An idempotent XADD record without an explicit ID is a duplicate, which Redis 8 journals as the client sent it.
     // Add nothing.
     if (trimming.idForm === ID_FORM.none && ctx.isRecord) return reply.null();
   }
   let bytes = 0;
   for (let i = first; i < args.count; i++) bytes += args.ends[i] - args.starts[i];
-  const error = refusal(streams, root, ctx.nowMs, bytes);
+  const error = prepareEntry(streams, root, ctx.nowMs, bytes);
   if (error !== null) return reply.error(error);
   const growthBytes =
     streams.growthBytes(root, words >> 1, bytes) + (isIdempotent ? idempotent.growthBytes(streams, root) : 0);
@@ -107,7 +107,7 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
  * Handles a duplicate idempotent XADD: replies with `id`, the entry that the producer added earlier, and counts the
  * duplicate.
  */
-function repeated(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
+function replyDuplicate(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
   replyId(reply, id);
   trimming.idempotent.record(ctx, args, streams, root, id, true);
   ctx.dirty++;

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
-import { MAX_TIMES } from '../../storage/types/streams/pending-entry.ts';
+import { MAX_DELIVERY_COUNT } from '../../storage/types/streams/pending-entry.ts';
 import type { StreamCursor } from '../../storage/types/streams/stream-cursor.ts';
 import { ID_FORM, ID_TEXT_BYTES, INTERVAL_END, type StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
@@ -83,14 +83,14 @@ function replyElement(reply: ReplyWriter, element: ElementReader): void {
 }
 
 /** Replies with a delivery count. MAX_DELIVERY_COUNT is written as the maximum int64. */
-export function replyTimes(reply: ReplyWriter, times: number): void {
-  if (times === MAX_TIMES) reply.bigInteger(MAX_I64);
+export function replyDeliveryCount(reply: ReplyWriter, times: number): void {
+  if (times === MAX_DELIVERY_COUNT) reply.bigInteger(MAX_I64);
   else reply.integer(times);
 }
 
 /** Adds a delivery count to a record. MAX_DELIVERY_COUNT is written as the maximum int64. */
-export function effectTimes(effect: RecordWriter, times: number): void {
-  if (times === MAX_TIMES) effect.argBig(MAX_I64);
+export function effectDeliveryCount(effect: RecordWriter, times: number): void {
+  if (times === MAX_DELIVERY_COUNT) effect.argBig(MAX_I64);
   else effect.argNumber(times);
 }
 

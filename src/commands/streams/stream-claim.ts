@@ -12,7 +12,7 @@ import { ID_FORM, StreamId, ZERO_ID } from '../../storage/types/streams/stream-i
 import { recount } from '../../storage/types/streams/stream-lag.ts';
 import { endArgument, idArgument, quoted, replyEntry, replyId } from './stream-arguments.ts';
 import { effectAcknowledged, effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
-import { GroupAccess, nameRefusal } from './stream-group-lookup.ts';
+import { GroupAccess, nameLengthError } from './stream-group-lookup.ts';
 
 const KEY = 1;
 const GROUP = 2;
@@ -90,7 +90,7 @@ function claimant(ctx: CommandContext, args: Args): number {
 function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: ReplyWriter): boolean {
   const { groups } = access.streams;
   const { pending } = groups;
-  const refusal = nameRefusal(args, CONSUMER);
+  const refusal = nameLengthError(args, CONSUMER);
   if (refusal !== null) {
     reply.error(refusal);
     return false;
@@ -107,7 +107,7 @@ function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: Re
  * Removes an entry that has been deleted from the stream from the group's pending entries list (PEL), and journals
  * XACK.
  */
-function forget(ctx: CommandContext, args: Args, entry: number, entryId: StreamId): void {
+function removeDeletedFromPending(ctx: CommandContext, args: Args, entry: number, entryId: StreamId): void {
   access.streams.groups.acknowledge(access.group, entry);
   effectAcknowledged(ctx, args, KEY, GROUP, entryId);
   ctx.dirty++;
@@ -162,7 +162,7 @@ function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   const { pending } = groups;
   let entry = pending.find(groups.pendingOf(group), id);
   if (!streams.find(root, id)) {
-    if (entry !== 0) forget(ctx, args, entry, id);
+    if (entry !== 0) removeDeletedFromPending(ctx, args, entry, id);
     return false;
   }
   if (entry === 0 && !force) return false;
@@ -215,7 +215,7 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
   while (isMore && attempts-- > 0 && claimed + deleted.length < count) {
     pending.entries.loadId(pending.tree.entry(), id);
     if (!access.streams.find(access.root, id)) {
-      forget(ctx, args, pending.tree.entry(), id);
+      removeDeletedFromPending(ctx, args, pending.tree.entry(), id);
       const deletedId = new StreamId();
       deletedId.copy(id);
       deleted.push(deletedId);
@@ -227,14 +227,14 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
     isMore = id.increment() && pending.seek(tree, id);
   }
   reply.arrayBefore(mark, claimed);
-  replyAround(reply, mark, isMore ? pending.tree.entry() : 0, deleted);
+  finishAutoClaimReply(reply, mark, isMore ? pending.tree.entry() : 0, deleted);
 }
 
 /**
  * Completes the reply of XAUTOCLAIM, whose array of claimed entries starts at `mark`. Inserts the next cursor before
  * that array (the ID of pending entry `next`, or 0-0 if `next` is 0), and appends the deleted IDs.
  */
-function replyAround(reply: ReplyWriter, mark: number, next: number, deleted: readonly StreamId[]): void {
+function finishAutoClaimReply(reply: ReplyWriter, mark: number, next: number, deleted: readonly StreamId[]): void {
   reply.array(deleted.length);
   for (const deletedId of deleted) replyId(reply, deletedId);
   id.copy(ZERO_ID);

@@ -1,6 +1,6 @@
 /** XDELEX and XACKDEL, which delete entries by ID and reply with a status code for each ID. */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -41,20 +41,20 @@ function parse(args: Args, at: number, reply: ReplyWriter): boolean {
       references = choice;
     } else if (at + 1 < args.count && args.equalsIgnoreCase(at, 'ids')) {
       ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
-      if (!(ids > 0)) return refuse(reply, 'ERR Number of IDs must be a positive integer');
+      if (!(ids > 0)) return replyError(reply, 'ERR Number of IDs must be a positive integer');
       firstId = at + 2;
       if (ids > args.count - firstId)
-        return refuse(reply, 'ERR The `numids` parameter must match the number of arguments');
+        return replyError(reply, 'ERR The `numids` parameter must match the number of arguments');
       at += 1 + ids;
     } else {
-      return refuse(reply, ERR.SYNTAX);
+      return replyError(reply, ERR.SYNTAX);
     }
   }
   if (references === 0) references = REFERENCES.keep;
-  return firstId !== 0 || refuse(reply, ERR.SYNTAX);
+  return firstId !== 0 || replyError(reply, ERR.SYNTAX);
 }
 
-function refuse(reply: ReplyWriter, text: string): false {
+function replyError(reply: ReplyWriter, text: string): false {
   reply.error(text);
   return false;
 }

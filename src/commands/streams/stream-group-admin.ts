@@ -9,11 +9,11 @@ import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { ID_FORM, StreamId } from '../../storage/types/streams/stream-id.ts';
-import { LONE_GROUP, STREAM_LAST_ID } from '../../storage/types/streams/stream-value.ts';
+import { DETACHED_GROUP, STREAM_LAST_ID } from '../../storage/types/streams/stream-value.ts';
 import { putStream } from './stream-add.ts';
 import { exactArgument, INVALID_ID, idArgument, isCharacterArgument } from './stream-arguments.ts';
 import { effectGroup } from './stream-effects.ts';
-import { GroupAccess, nameRefusal, noGroupError } from './stream-group-lookup.ts';
+import { GroupAccess, nameLengthError, noGroupError } from './stream-group-lookup.ts';
 
 const KEY = 2;
 const GROUP = 3;
@@ -91,7 +91,7 @@ export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter
     streams.loadId(access.root, STREAM_LAST_ID, id);
   }
   if (access.group !== 0) return reply.error('BUSYGROUP Consumer Group name already exists');
-  const refusal = nameRefusal(args, GROUP);
+  const refusal = nameLengthError(args, GROUP);
   if (refusal !== null) return reply.error(refusal);
   if (!ctx.reserve(StreamGroups.CREATION_BYTES * 2 + args.length(KEY) + args.length(GROUP)))
     return reply.error(ERR.OOM);
@@ -129,14 +129,14 @@ export function xgroupDestroy(ctx: CommandContext, args: Args, reply: ReplyWrite
   const { streams, group, root } = access;
   if (group === 0) return reply.integer(0);
   streams.groups.unlinkGroup(streams.groupsOf(root), group);
-  ctx.ks.values.drop(TYPE_STREAM, group, LONE_GROUP);
+  ctx.ks.values.drop(TYPE_STREAM, group, DETACHED_GROUP);
   reply.integer(1);
   ctx.signalModified(KEY, STREAM_EVENT['xgroup-destroy']);
 }
 
 export function xgroupCreateConsumer(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!open(ctx, args, reply, true)) return;
-  const refusal = nameRefusal(args, 4);
+  const refusal = nameLengthError(args, 4);
   if (refusal !== null) return reply.error(refusal);
   const { groups } = access.streams;
   if (access.consumer(args, 4) !== 0) return reply.integer(0);

@@ -51,6 +51,6 @@ export function noGroupError(args: Args, key: number, name: number): string {
 }
 
 /** Returns an error text if argument `index` is too long for the name of a group or consumer, or null. */
-export function nameRefusal(args: Args, index: number): string | null {
+export function nameLengthError(args: Args, index: number): string | null {
   return args.length(index) > MAX_GROUP_NAME_BYTES ? 'ERR the group or consumer name is too long' : null;
 }

@@ -24,8 +24,8 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
 import { idArgument, isCharacterArgument, quoted, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
 import { effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
-import { nameRefusal } from './stream-group-lookup.ts';
-import { claimIdle, idleEntries, nextLookMs } from './stream-idle-claim.ts';
+import { nameLengthError } from './stream-group-lookup.ts';
+import { claimIdle, idleEntries, nextIdleCheckMs } from './stream-idle-claim.ts';
 import { finishStreams, replyStreamName, reserveForIds } from './stream-read.ts';
 import { StreamReadRequest } from './stream-read-request.ts';
 
@@ -57,14 +57,14 @@ export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter):
   reserveForIds(after, request.keys);
   let bytes = 0;
   for (let i = 0; i < request.keys; i++) {
-    if (isElsewhere(ctx, i)) continue;
+    if (isShardNotHeld(ctx, i)) continue;
     if (!resolve(ctx, args, i, reply)) return;
     bytes += growthBytes(ctx, args, i);
   }
-  const refusal = nameRefusal(args, request.group + 1);
+  const refusal = nameLengthError(args, request.group + 1);
   if (refusal !== null) return reply.error(refusal);
   for (let i = 0; i < request.keys; i++) {
-    if (isElsewhere(ctx, i)) continue;
+    if (isShardNotHeld(ctx, i)) continue;
     ctx.space(request.firstKey + i);
     if (!ctx.reserve(bytes)) return reply.error(ERR.OOM);
   }
@@ -84,7 +84,7 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   let lookMs = Number.POSITIVE_INFINITY;
   for (let i = 0; i < keys; i++) {
     openGroup(ctx, args, ctx.findWrite(firstKey + i));
-    lookMs = Math.min(lookMs, nextLookMs(streams, group, ctx.nowMs, claimIdleMs));
+    lookMs = Math.min(lookMs, nextIdleCheckMs(streams, group, ctx.nowMs, claimIdleMs));
   }
   const waitMs = Math.max(lookMs - ctx.nowMs, 1);
   const isLast = blockMs !== 0 && waitMs >= blockMs;
@@ -96,7 +96,7 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 /**
  * Returns true if the command is being re-executed for a blocked client and the latch for key number `i` is not held.
  */
-function isElsewhere(ctx: CommandContext, i: number): boolean {
+function isShardNotHeld(ctx: CommandContext, i: number): boolean {
   return ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[request.firstKey + i]);
 }
 
@@ -104,10 +104,10 @@ function isElsewhere(ctx: CommandContext, i: number): boolean {
 export function isGroupReady(ctx: CommandContext, args: Args): boolean {
   if (request.parse(args, true) !== null) return true;
   for (let i = 0; i < request.keys; i++) {
-    if (isElsewhere(ctx, i)) continue;
+    if (isShardNotHeld(ctx, i)) continue;
     const h = ctx.findWrite(request.firstKey + i);
     if (h === 0 || ctx.ks.typeOf(h) !== TYPE_STREAM || !openGroup(ctx, args, h) || hasNewEntries()) return true;
-    if (streams.groups.pending.byTimeOf(group) !== 0 && idleOnes(ctx, 1).length > 0) return true;
+    if (streams.groups.pending.byTimeOf(group) !== 0 && claimableEntries(ctx, 1).length > 0) return true;
   }
   return false;
 }
@@ -157,7 +157,7 @@ function hasNewEntries(): boolean {
 }
 
 /** Returns up to `max` pending entries that have been idle long enough for the CLAIM option, or none without CLAIM. */
-function idleOnes(ctx: CommandContext, max: number): readonly number[] {
+function claimableEntries(ctx: CommandContext, max: number): readonly number[] {
   if (request.claimIdleMs < 0) return NONE;
   return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, max);
 }
@@ -179,7 +179,7 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   }
   let entries = 0;
   const claims = request.claimIdleMs >= 0;
-  if (claims) entries = byTime === 0 ? groups.pendingCount(group) : idleOnes(ctx, max).length;
+  if (claims) entries = byTime === 0 ? groups.pendingCount(group) : claimableEntries(ctx, max).length;
   if (!request.noAck && hasNewEntries()) entries += streams.length(root);
   entries = Math.min(entries, max);
   const orderBytes = claims ? pending.byTimeBytes(group, entries) : 0;
@@ -195,12 +195,12 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
   let served = 0;
   for (let i = 0; i < request.keys; i++) {
     key = request.firstKey + i;
-    if (isElsewhere(ctx, i)) continue;
+    if (isShardNotHeld(ctx, i)) continue;
     if (!openGroup(ctx, args, ctx.findWrite(key))) continue;
     openConsumer(ctx, args);
     const isHistory = !after[i].isMax();
     const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
-    const idle = isHistory ? NONE : idleOnes(ctx, max);
+    const idle = isHistory ? NONE : claimableEntries(ctx, max);
     const isNew = !isHistory && hasNewEntries() && idle.length < max;
     if (!isHistory && !isNew && idle.length === 0) continue;
     served++;
@@ -208,7 +208,7 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     if (isHistory) {
       // Skip the history once the reply has been truncated. A command can name the same stream any number of times, and
       // each occurrence would return the whole history again.
-      if (reply.isCut) continue;
+      if (reply.isTruncated) continue;
       start.copy(after[i]);
       start.increment();
       replyHistory(ctx, args, reply);

@@ -3,14 +3,14 @@
  * journaled as XADD without these options, followed by XIDMPRECORD. A duplicate is journaled as XIDMPRECORD only.
  */
 import { createHash } from 'node:crypto';
-import { joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/streams/stream-producers.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { idsCountSince, PRODUCER_ID_TOO_LONG, recordId } from './stream-producer-ids.ts';
+import { retentionStartMs, PRODUCER_ID_TOO_LONG, recordId } from './stream-producer-ids.ts';
 
 /** The length of the idempotent ID that IDMPAUTO derives from the entry's content. */
 const AUTO_ID_BYTES = 16;
@@ -69,7 +69,7 @@ export class IdempotentAdd {
   find(ctx: CommandContext, streams: Streams, root: number, found: StreamId): boolean {
     const own = root === 0 ? 0 : streams.producersOf(root);
     if (own === 0) return false;
-    const since = idsCountSince(streams, own, ctx.nowMs);
+    const since = retentionStartMs(streams, own, ctx.nowMs);
     return streams.producers.find(own, this.producer, this.entryId, since, found);
   }
 

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { replyEntry, replyTimes } from './stream-arguments.ts';
+import { replyEntry, replyDeliveryCount } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 
 /** A blocked client rechecks for idle entries after at most this time, or after its min-idle-time if that is longer. */
@@ -64,7 +64,7 @@ export function claimIdle(
     streams.find(root, id);
     replyEntry(reply, streams.cursor, 2);
     reply.integer(Math.max(ctx.nowMs - pending.entries.deliveredMs(entry), 0));
-    replyTimes(reply, times);
+    replyDeliveryCount(reply, times);
     groups.deliver(group, entry, consumer, id, ctx.nowMs, times + 1);
     effectClaim(ctx, args, key, groupName, streams, group, entry);
   }
@@ -75,7 +75,7 @@ export function claimIdle(
 /**
  * Returns the Unix time in ms at which a blocked client should recheck for entries that have been idle for `minIdleMs`.
  */
-export function nextLookMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
+export function nextIdleCheckMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);
   // An entry that is delivered from now on needs at least `minIdleMs` to become idle, so it is enough to recheck then.

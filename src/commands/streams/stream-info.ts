@@ -18,10 +18,10 @@ import {
   STREAM_MAX_DELETED_ID,
   type Streams,
 } from '../../storage/types/streams/stream-value.ts';
-import { replyEntry, replyId, replyTimes, streamsOf } from './stream-arguments.ts';
+import { replyEntry, replyId, replyDeliveryCount, streamsOf } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';
-import { idmpDuration, idmpMaxSize, idsCountSince } from './stream-producer-ids.ts';
+import { idmpDuration, idmpMaxSize, retentionStartMs } from './stream-producer-ids.ts';
 
 const DEFAULT_FULL_COUNT = 10;
 
@@ -95,7 +95,7 @@ function replyProducers(reply: ReplyWriter, streams: Streams, root: number, nowM
   const { producers } = streams;
   const own = streams.producersOf(root);
   tracked.producers = tracked.ids = 0;
-  if (own !== 0) producers.countSince(own, idsCountSince(streams, own, nowMs), tracked);
+  if (own !== 0) producers.countSince(own, retentionStartMs(streams, own, nowMs), tracked);
   const fields = {
     'idmp-duration': idmpDuration(streams, own),
     'idmp-maxsize': idmpMaxSize(streams, own),
@@ -197,7 +197,7 @@ function replyPending(reply: ReplyWriter, streams: Streams, tree: number, count:
     replyId(reply, id);
     if (isGroup) replyConsumer(reply, groups, entry);
     reply.integer(pending.entries.deliveredMs(entry));
-    replyTimes(reply, pending.entries.times(entry));
+    replyDeliveryCount(reply, pending.entries.times(entry));
     entries++;
   }
   reply.arrayBefore(mark, entries);

@@ -9,7 +9,7 @@ import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_TIMES } from '../../storage/types/streams/pending-entry.ts';
+import { MAX_DELIVERY_COUNT } from '../../storage/types/streams/pending-entry.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { idArgument, quoted } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
@@ -38,37 +38,37 @@ function parse(args: Args, reply: ReplyWriter): boolean {
     const more = at + 1 < args.count;
     if (more && args.equalsIgnoreCase(at, 'ids')) {
       ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
-      if (!(ids > 0 && ids < 2 ** 31)) return refuse(reply, 'ERR numids must be a positive integer');
+      if (!(ids > 0 && ids < 2 ** 31)) return replyError(reply, 'ERR numids must be a positive integer');
       firstId = at + 2;
-      if (ids > args.count - firstId) return refuse(reply, "ERR number of IDs doesn't match numids");
+      if (ids > args.count - firstId) return replyError(reply, "ERR number of IDs doesn't match numids");
       at += 1 + ids;
     } else if (more && args.equalsIgnoreCase(at, 'retrycount')) {
       times = longArgument(args, ++at, reply);
       if (Number.isNaN(times)) return false;
-      if (times < 0) return refuse(reply, 'ERR Invalid RETRYCOUNT value, must be >= 0');
+      if (times < 0) return replyError(reply, 'ERR Invalid RETRYCOUNT value, must be >= 0');
     } else if (args.equalsIgnoreCase(at, 'force')) {
       force = true;
     } else {
-      return refuse(reply, `ERR Unrecognized XNACK option '${quoted(args, at)}'`);
+      return replyError(reply, `ERR Unrecognized XNACK option '${quoted(args, at)}'`);
     }
   }
-  if (firstId === 0) return refuse(reply, 'ERR syntax error, expected IDS keyword');
+  if (firstId === 0) return replyError(reply, 'ERR syntax error, expected IDS keyword');
   for (let i = 0; i < ids; i++) if (!idArgument(args, firstId + i, id, reply)) return false;
   return true;
 }
 
-function refuse(reply: ReplyWriter, text: string): false {
+function replyError(reply: ReplyWriter, text: string): false {
   reply.error(text);
   return false;
 }
 
 /** Returns the new delivery count of an entry whose current count is `before`. */
-function timesAfter(args: Args, before: number): number {
+function newDeliveryCount(args: Args, before: number): number {
   if (times >= 0) return times;
   // FATAL marks the entry itself as unprocessable: set the maximum count, so that no consumer retries it.
-  if (args.equalsIgnoreCase(MODE, 'fatal')) return MAX_TIMES;
+  if (args.equalsIgnoreCase(MODE, 'fatal')) return MAX_DELIVERY_COUNT;
   // SILENT means that the consumer did not attempt to process the entry, so this delivery is not counted.
-  const isLess = args.equalsIgnoreCase(MODE, 'silent') && before > 0 && before !== MAX_TIMES;
+  const isLess = args.equalsIgnoreCase(MODE, 'silent') && before > 0 && before !== MAX_DELIVERY_COUNT;
   return isLess ? before - 1 : before;
 }
 
@@ -87,8 +87,8 @@ export function xnack(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   for (let i = 0; i < ids; i++) {
     id.parse(args.buf, args.starts[firstId + i], args.ends[firstId + i], false);
     const entry = pending.find(groups.pendingOf(group), id);
-    if (entry !== 0) groups.nack(group, entry, timesAfter(args, pending.entries.times(entry)));
-    else if (force && streams.find(root, id)) pending.addNacked(group, id, timesAfter(args, 0));
+    if (entry !== 0) groups.nack(group, entry, newDeliveryCount(args, pending.entries.times(entry)));
+    else if (force && streams.find(root, id)) pending.addNacked(group, id, newDeliveryCount(args, 0));
     else continue;
     nacked++;
   }

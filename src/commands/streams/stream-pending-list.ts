@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
-import { endArgument, idArgument, replyId, replyTimes } from './stream-arguments.ts';
+import { endArgument, idArgument, replyId, replyDeliveryCount } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 
 const KEY = 1;
@@ -121,7 +121,7 @@ function replyRange(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.integer(
       pending.entries.consumerOf(entry) === 0 ? -1 : Math.max(ctx.nowMs - pending.entries.deliveredMs(entry), 0),
     );
-    replyTimes(reply, pending.entries.times(entry));
+    replyDeliveryCount(reply, pending.entries.times(entry));
     entries++;
   }
   reply.arrayBefore(mark, entries);

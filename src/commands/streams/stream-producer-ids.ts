@@ -17,7 +17,7 @@ import {
   MAX_IDMP_IDS,
   MAX_PRODUCER_ID_BYTES,
 } from '../../storage/types/streams/stream-producers.ts';
-import { LONE_PRODUCERS, type Streams } from '../../storage/types/streams/stream-value.ts';
+import { DETACHED_PRODUCERS, type Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectArgument, effectId, idArgument, streamsOf } from './stream-arguments.ts';
 
 const MS_PER_S = 1000;
@@ -40,7 +40,7 @@ export function idmpMaxSize(streams: Streams, own: number): number {
 }
 
 /** Returns the earliest Unix time in ms that is still within the retention period of idempotent IDs. */
-export function idsCountSince(streams: Streams, own: number, nowMs: number): number {
+export function retentionStartMs(streams: Streams, own: number, nowMs: number): number {
   return nowMs - idmpDuration(streams, own) * MS_PER_S + 1;
 }
 
@@ -54,7 +54,7 @@ export function recordId(
   streams: Streams,
   root: number,
   producer: Buffer,
-  producersId: Buffer,
+  idempotentId: Buffer,
   entryId: StreamId,
   isRepetition: boolean,
 ): void {
@@ -67,15 +67,15 @@ export function recordId(
   if (isRepetition) {
     producers.addToTotal(own, DUPLICATES_F64, 1);
   } else {
-    const since = idsCountSince(streams, own, ctx.nowMs);
-    producers.add(own, producer, producersId, entryId, producers.maxIds(own), since);
+    const since = retentionStartMs(streams, own, ctx.nowMs);
+    producers.add(own, producer, idempotentId, entryId, producers.maxIds(own), since);
     producers.addToTotal(own, IDS_ADDED_F64, 1);
   }
   const effect = ctx.effect(1, 5);
   effect.argText('XIDMPRECORD');
   effectArgument(effect, args, 1);
   effect.arg(producer, 0, producer.length);
-  effect.arg(producersId, 0, producersId.length);
+  effect.arg(idempotentId, 0, idempotentId.length);
   effectId(effect, entryId);
 }
 
@@ -106,17 +106,17 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
   const streams = streamsOf(ctx);
   const root = ctx.ks.structure(ctx.entry);
   if (!ctx.isRecord && !streams.find(root, id)) return reply.error('ERR No such message in stream');
-  const [producer, producersId] = [args.bytes(2), args.bytes(3)];
+  const [producer, idempotentId] = [args.bytes(2), args.bytes(3)];
   const own = streams.producersOf(root);
-  const since = idsCountSince(streams, own, ctx.nowMs);
-  const isKnown = own !== 0 && streams.producers.find(own, producer, producersId, since, present);
+  const since = retentionStartMs(streams, own, ctx.nowMs);
+  const isKnown = own !== 0 && streams.producers.find(own, producer, idempotentId, since, present);
   const isSame = isKnown && present.compare(id) === 0;
   if (!ctx.isRecord) {
     if (isSame) return reply.ok();
     if (isKnown) return reply.error('ERR IID already exists for this producer with a different stream ID');
   }
-  if (!ctx.reserve(streams.producers.growthBytes(own, producer, producersId))) return reply.error(ERR.OOM);
-  recordId(ctx, args, streams, root, producer, producersId, id, isSame);
+  if (!ctx.reserve(streams.producers.growthBytes(own, producer, idempotentId))) return reply.error(ERR.OOM);
+  recordId(ctx, args, streams, root, producer, idempotentId, id, isSame);
   reply.ok();
   ctx.dirty++;
 }
@@ -178,6 +178,6 @@ function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: nu
   ctx.dirty++;
   if (own === 0) return true;
   for (const which of [IDS_ADDED_F64, DUPLICATES_F64]) producers.addToTotal(next, which, producers.total(own, which));
-  ctx.ks.values.drop(TYPE_STREAM, own, LONE_PRODUCERS);
+  ctx.ks.values.drop(TYPE_STREAM, own, DETACHED_PRODUCERS);
   return true;
 }

@@ -87,7 +87,7 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
 function serveRead(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   const mark = reply.mark();
   let served = 0;
-  for (let i = 0; i < request.keys && !(served > 0 && reply.isCut); i++) {
+  for (let i = 0; i < request.keys && !(served > 0 && reply.isTruncated); i++) {
     const key = request.firstKey + i;
     if (ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[key])) continue;
     const h = ctx.findPeek(key);

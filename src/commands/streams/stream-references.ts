@@ -7,7 +7,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
 import { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';
-import type { TrimJudge } from '../../storage/types/streams/stream-selective-trim.ts';
+import type { TrimFilter } from '../../storage/types/streams/stream-selective-trim.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectIds } from './stream-effects.ts';
 
@@ -27,7 +27,7 @@ export function referencesArgument(args: Args, at: number): number {
 const KEPT_LISTS = 16;
 
 /** Checks and removes the consumer groups' references to entries that the running command deletes. */
-export class GroupReferences implements TrimJudge {
+export class GroupReferences implements TrimFilter {
   private streams!: Streams;
   private ctx!: CommandContext;
   private args!: Args;
@@ -91,7 +91,7 @@ export class GroupReferences implements TrimJudge {
 
   // ---- TrimFilter
 
-  takes(id: StreamId): boolean {
+  shouldDelete(id: StreamId): boolean {
     if (this.protects) return !this.isReferenced(id);
     this.drop(id);
     return true;

@@ -66,7 +66,7 @@ export class StreamTrimming {
       } else if (more && args.equalsIgnoreCase(at, 'limit')) {
         this.limit = longArgument(args, ++at, reply);
         if (Number.isNaN(this.limit)) return -1;
-        if (this.limit < 0) return refuse(reply, 'ERR The LIMIT argument must be >= 0.');
+        if (this.limit < 0) return replyError(reply, 'ERR The LIMIT argument must be >= 0.');
         this.limitGiven = true;
       } else if (isAdd && args.equalsIgnoreCase(at, 'nomkstream')) {
         this.onlyPresent = true;
@@ -77,18 +77,18 @@ export class StreamTrimming {
         if (option < 0) return -1;
         if (option === 0) {
           this.idForm = this.id.parse(args.buf, args.starts[at], args.ends[at], false);
-          if (this.idForm === ID_FORM.none) return refuse(reply, INVALID_ID);
+          if (this.idForm === ID_FORM.none) return replyError(reply, INVALID_ID);
           break;
         }
         at = option;
       } else {
-        return refuse(reply, ERR.SYNTAX);
+        return replyError(reply, ERR.SYNTAX);
       }
     }
     // IDMP requires an auto-generated ID, except in a record: Redis 8 journals a new idempotent entry with its explicit
     // ID.
     if (this.idempotent.producerAt !== 0 && this.idForm !== ID_FORM.none && !ctx.isRecord)
-      return refuse(reply, 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
+      return replyError(reply, 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
     if (ctx.isRecord) {
       // Ignore LIMIT in a record. Redis propagates the exact trim threshold, but leaves the now irrelevant LIMIT in the
       // command.
@@ -100,7 +100,7 @@ export class StreamTrimming {
 
   private parseStrategy(args: Args, at: number, reply: ReplyWriter): number {
     if (this.strategy !== TRIM.none)
-      return refuse(reply, 'ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
+      return replyError(reply, 'ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
     this.strategy = args.equalsIgnoreCase(at, 'maxlen') ? TRIM.maxLength : TRIM.minId;
     at++;
     this.approximate = at + 1 < args.count && isCharacterArgument(args, at, '~');
@@ -108,7 +108,7 @@ export class StreamTrimming {
     if (this.strategy === TRIM.minId) return idArgument(args, at, this.minId, reply) ? at : -1;
     this.maxLength = longArgument(args, at, reply);
     if (Number.isNaN(this.maxLength)) return -1;
-    return this.maxLength < 0 ? refuse(reply, 'ERR The MAXLEN argument must be >= 0.') : at;
+    return this.maxLength < 0 ? replyError(reply, 'ERR The MAXLEN argument must be >= 0.') : at;
   }
 
   private areConsistent(isAdd: boolean, reply: ReplyWriter): boolean {
@@ -197,7 +197,7 @@ export class StreamTrimming {
   }
 }
 
-function refuse(reply: ReplyWriter, errorText: string): number {
+function replyError(reply: ReplyWriter, errorText: string): number {
   reply.error(errorText);
   return -1;
 }

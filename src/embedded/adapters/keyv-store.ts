@@ -64,7 +64,7 @@ export class KeyvSkein {
   }
 
   /** Calls `call` for each chunk of at most KEYS_PER_COMMAND items, and concatenates the results. */
-  private async runInParts<T, R>(items: readonly T[], call: (db: Db | AsyncDb, part: T[]) => unknown): Promise<R[]> {
+  private async runInChunks<T, R>(items: readonly T[], call: (db: Db | AsyncDb, part: T[]) => unknown): Promise<R[]> {
     const results: Promise<R | R[]>[] = [];
     for (let i = 0; i < items.length; i += KEYS_PER_COMMAND)
       results.push(this.run((db) => call(db, items.slice(i, i + KEYS_PER_COMMAND))));
@@ -73,7 +73,7 @@ export class KeyvSkein {
 
   /** Runs one command per item, with one transaction per chunk of items. */
   private runForEach<T>(items: readonly T[], wordsOf: (item: T) => Value[]): Promise<Reply[]> {
-    return this.runInParts(items, (db, part) => {
+    return this.runInChunks(items, (db, part) => {
       const transaction = db.multi();
       for (const item of part) transaction.call(wordsOf(item));
       return transaction.exec();
@@ -94,7 +94,7 @@ export class KeyvSkein {
   }
 
   private valuesOf<T>(names: string[]): Promise<(T | null)[]> {
-    return this.runInParts(names, (db, part) => db.call(['MGET', ...part]));
+    return this.runInChunks(names, (db, part) => db.call(['MGET', ...part]));
   }
 
   async set(key: string, value: Value, ttl?: number): Promise<boolean> {
@@ -135,7 +135,7 @@ export class KeyvSkein {
 
   async clear(): Promise<void> {
     for await (const names of this.scan(prefixOf(this.namespace)))
-      await this.runInParts(names, (db, part) => db.call(['UNLINK', ...part]));
+      await this.runInChunks(names, (db, part) => db.call(['UNLINK', ...part]));
   }
 
   /**

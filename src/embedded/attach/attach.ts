@@ -62,7 +62,7 @@ export function attach(shared: SharedServer): Db {
   checkNoTransaction(share.id);
   const { port1: lifeline, port2 } = new MessageChannel();
   try {
-    const admission = ask(control, lifeline, port2);
+    const admission = requestAdmission(control, lifeline, port2);
     if (admission === null) throw skeinError('SKEIN_TOO_MANY_THREADS', 'At most 256 threads can be attached at a time');
     const clock = new SharedClock(admission.time);
     const replica = attachedReplica(admission.replica, clock, lifeline);
@@ -85,7 +85,7 @@ function checkedShare(shared: SharedServer): Share {
 }
 
 /** Sends the other end of the lifeline to the watcher, and blocks until the server responds. */
-function ask(control: Int32Array, lifeline: MessagePort, otherEnd: MessagePort): Answer {
+function requestAdmission(control: Int32Array, lifeline: MessagePort, otherEnd: MessagePort): Answer {
   const watcher = waitFor(control, () => Atomics.load(control, CONTROL.watcher) || undefined);
   // This fails only if the watcher has exited, which the wait below reports.
   threads.postMessageToThread(watcher, otherEnd, [otherEnd]).catch(() => {});

@@ -150,13 +150,13 @@ export class AttachedRunner implements CommandRunner {
     const { link, pool } = this.available;
     if (request.end > SMALL_BYTES) this.checkSize(request);
     this.clock.beforeReading?.();
-    return pool.runAsync(request, signal).finally(link.hold());
+    return pool.runAsync(request, signal).finally(link.keepAlive());
   }
 
   lease(db: number): LeasedConnection {
     const { link, pool } = this.available;
     const connection = pool.lease(db);
-    const release = link.hold();
+    const release = link.keepAlive();
     return {
       runAsync: (request, signal) => connection.runAsync(request, signal),
       subscribe: (request, count, receiver) => connection.subscribe(request, count, receiver),

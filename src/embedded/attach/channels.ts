@@ -43,7 +43,7 @@ interface Unsent {
 
 const NO_BYTES = Buffer.alloc(0);
 /** The maximum number of chunks that one `poll` reads, so that a busy link cannot starve the thread's other work. */
-const PIECES_PER_POLL = 256;
+const CHUNKS_PER_POLL = 256;
 const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
 
 /**
@@ -94,9 +94,9 @@ export class Channels {
 
   /** Delivers incoming data to the listeners, and sends queued output. Returns true if more input may be pending. */
   poll(): boolean {
-    const pieces = this.reader.drain(this.onPiece, PIECES_PER_POLL);
+    const pieces = this.reader.drain(this.onChunk, CHUNKS_PER_POLL);
     if (!this.unsent.isEmpty()) this.sendUnsent();
-    return pieces === PIECES_PER_POLL;
+    return pieces === CHUNKS_PER_POLL;
   }
 
   /** Closes all channels and notifies their listeners. Call it when the other end has terminated. */
@@ -112,7 +112,7 @@ export class Channels {
     return channel;
   }
 
-  private readonly onPiece = (number: number, buf: Buffer, start: number, end: number): void => {
+  private readonly onChunk = (number: number, buf: Buffer, start: number, end: number): void => {
     let channel = this.channels.get(number);
     if (channel === undefined) this.deps.accept((channel = this.add(number, NOT_ACCEPTED)));
     if (start === end) this.onClosedByOther(channel);

@@ -189,7 +189,7 @@ export class LocalReads {
     command.run!(ctx, args, reply);
     if (ctx.large.active) ctx.large.finish(reply);
     // A reply that exceeds the size limit may be incomplete, so leave that case to the server.
-    return !reply.isCut && reply.pos <= reply.max;
+    return !reply.isTruncated && reply.pos <= reply.max;
   }
 
   /**

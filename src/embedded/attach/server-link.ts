@@ -104,7 +104,7 @@ export class ServerLink {
    * Keeps the thread's event loop alive until the returned function is called, because waiting for a doorbell does not
    * keep it alive. The returned function is idempotent.
    */
-  hold(): () => void {
+  keepAlive(): () => void {
     if (this.holds++ === 0) this.lifeline.ref();
     let isHeld = true;
     return () => {

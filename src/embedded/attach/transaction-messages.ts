@@ -10,7 +10,7 @@
  * An end message is a push whose only element is the reply of EXEC. After an abort the server sends it unsolicited,
  * and ignores the caller's messages until the next BEGIN. `session` and `number` are the arguments of CLIENT ONCE.
  */
-import { joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 
 export const BEGUN = Buffer.from('+BEGUN\r\n');
 const END_HEADER = Buffer.from('>1\r\n');

@@ -8,7 +8,7 @@
  */
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { isGranted } from '../../../native-free-shm/system-room.ts';
+import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import type { OpenTransaction } from '../../engine/api/session/open-transaction.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
@@ -55,7 +55,7 @@ class Caller implements ChannelListener {
   }
 
   onBytes(buf: Buffer, start: number, end: number): void {
-    this.hasGap ||= !isGranted(() => this.input.add(copyOf(buf, start, end)));
+    this.hasGap ||= !tryAllocate(() => this.input.add(copyOf(buf, start, end)));
     this.onChange(this);
   }
 
@@ -204,12 +204,12 @@ export class TransactionServer {
     const { buf, start, end } = caller.input;
     let next = -1;
     reader.maxBulkBytes = this.worker.limits.bulkBytes;
-    if (!isGranted(() => (next = reader.read(buf, start, end, args)))) return transaction.abort(NO_MEMORY);
+    if (!tryAllocate(() => (next = reader.read(buf, start, end, args)))) return transaction.abort(NO_MEMORY);
     if (next < 0) return transaction.abort(`the server cannot parse a command: ${reader.error}`);
     transaction.call(args, db);
     if (transaction.abortReason !== null) return;
     const { reply } = transaction;
-    if (!isGranted(() => this.send(caller, copyOf(reply.buf, 0, reply.pos)))) transaction.abort(NO_MEMORY);
+    if (!tryAllocate(() => this.send(caller, copyOf(reply.buf, 0, reply.pos)))) transaction.abort(NO_MEMORY);
   }
 
   /** Sends `bytes` to the caller. The buffer may be queued, so it must not be modified afterwards. */

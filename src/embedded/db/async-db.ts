@@ -9,7 +9,7 @@ import { type Request, releaseRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import { Messages } from './subscription.ts';
 import { addMethods } from './typed-methods.ts';
-import { refuseSurplus } from './usage/argument-errors.ts';
+import { rejectExtraArguments } from './usage/argument-errors.ts';
 import { describe, ownRequest, requestOf, selected, type View } from './view.ts';
 
 /** Implements AsyncDb. `buffers`, `withDatabase` and `withSignal` return new objects that share the runner. */
@@ -58,7 +58,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   }
 
   multi(...surplus: unknown[]): QueuedCommands {
-    refuseSurplus(surplus, 'multi', MULTI_USAGE);
+    rejectExtraArguments(surplus, 'multi', MULTI_USAGE);
     return this.#multi(this.#view.runner);
   }
 
@@ -94,7 +94,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
 
   async #listen(name: string, [names, ...surplus]: unknown[]): Promise<Messages> {
     const method = name.toLowerCase();
-    refuseSurplus(surplus, method, `for await (const { channel, message } of await db.async.${method}([name, …]))`);
+    rejectExtraArguments(surplus, method, `for await (const { channel, message } of await db.async.${method}([name, …]))`);
     this.#signal?.throwIfAborted();
     const request = ownRequest(this.#view, name, names);
     const connection = this.#lease();

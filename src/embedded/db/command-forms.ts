@@ -15,7 +15,7 @@ const STATELESS = /^(ping|echo|client\|(list|kill|pause|unpause|unblock|help))$/
 /** Commands that switch a connection into a special mode, such as a monitor feed or a replication stream. */
 const TAKES_CONNECTION = /^(monitor|p?sync|replconf|asking|readonly|readwrite|script\|debug)$/;
 /** Administrative commands that never involve another thread, and so reply immediately. */
-const ANSWERED_AT_ONCE = /^(config\|(get|resetstat)|client\|list|(slowlog|commandlog|latency)\|.*)$/;
+const ANSWERED_IMMEDIATELY = /^(config\|(get|resetstat)|client\|list|(slowlog|commandlog|latency)\|.*)$/;
 /** Commands that get a typed method although they access no keys. */
 const WITHOUT_KEYS = /^(s?publish|pubsub\|.*|wait|waitaof|script\|(load|exists|flush)|function\|(list|dump))$/;
 
@@ -53,7 +53,7 @@ export function mayWrite(command: Command): boolean {
 
 /** Returns true if the reply comes from another thread or server, also inside a transaction. */
 export function isAnsweredLater({ flagBits, fullName, spec, run }: Command): boolean {
-  return run !== null ? spec.movesKeys === true : (flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName);
+  return run !== null ? spec.movesKeys === true : (flagBits & FLAG.admin) !== 0 && !ANSWERED_IMMEDIATELY.test(fullName);
 }
 
 /** Returns true if the command blocks only with the option BLOCK, as XREAD does. */

@@ -87,7 +87,7 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
    * Rejects all queued requests if they are waiting for `connection`. Called when that connection's server is
    * unresponsive.
    */
-  rejectQueuedBehind(connection: Connection, error: unknown): void {
+  rejectWaitingFor(connection: Connection, error: unknown): void {
     if (connection === this.active) while (!this.queue.isEmpty()) this.queue.shift()!.reject(error);
   }
 

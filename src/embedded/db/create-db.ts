@@ -14,7 +14,7 @@ import { type Scan, Scans } from './scans.ts';
 import type { Signature } from './signature.ts';
 import { runTransaction } from './transactions/transaction.ts';
 import { addMethods } from './typed-methods.ts';
-import { refuseSurplus } from './usage/argument-errors.ts';
+import { rejectExtraArguments } from './usage/argument-errors.ts';
 import { addressed, callNow, describe, ownRequest, runNow, selected, syncRunner, type View } from './view.ts';
 
 /**
@@ -104,7 +104,7 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 
   multi(...surplus: unknown[]): QueuedCommands {
-    refuseSurplus(surplus, 'multi', MULTI_USAGE);
+    rejectExtraArguments(surplus, 'multi', MULTI_USAGE);
     // This transaction must not run inside `watch()`, because any EXEC would clear the watched keys.
     return this.#multi(() => !this.#view.scope.isWatching);
   }

@@ -31,7 +31,7 @@ import type { CommandRunner, LeasedConnection, RunBody } from './command-runner.
 import { ConnectionPool } from './connection-pool.ts';
 import { GetFastPath } from './get-fast-path.ts';
 import { LocalConnection } from './local-connection.ts';
-import { LoopUpkeep } from './loop-upkeep.ts';
+import { InlineMaintenance } from './inline-maintenance.ts';
 import { makeOwnClient } from './own-client.ts';
 import { replyValue, withCause } from './reply-values.ts';
 import { Request } from './request.ts';
@@ -57,7 +57,7 @@ const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some 
 export class LocalRunner implements CommandRunner {
   private readonly worker: WorkerThread;
   private readonly host: EmbeddedHost;
-  private readonly upkeep: LoopUpkeep;
+  private readonly upkeep: InlineMaintenance;
   private readonly pool: ConnectionPool<LocalConnection>;
   private readonly fastPath: GetFastPath;
   private readonly transactionDeps: LocalTransactionDeps;
@@ -78,7 +78,7 @@ export class LocalRunner implements CommandRunner {
   constructor(worker: WorkerThread, acceptor: Acceptor, host: EmbeddedHost) {
     this.worker = worker;
     this.host = host;
-    this.upkeep = new LoopUpkeep(worker, acceptor);
+    this.upkeep = new InlineMaintenance(worker, acceptor);
     this.fastPath = new GetFastPath(worker);
     this.hasRenames = worker.settings.text('rename-command') !== '';
     this.databases = worker.settings.number('databases');
@@ -178,7 +178,7 @@ export class LocalRunner implements CommandRunner {
         continue;
       }
       if (active.awaitsEventLoop) throw mustWait('an earlier db.async call waits for an administrative command');
-      const obstacle = this.obstacleOf(active.isParked, true, uptimeMs() - waitsSinceMs);
+      const obstacle = this.waitErrorOf(active.isParked, true, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) throw obstacle;
       sleep(SLEEP_MS);
     }
@@ -301,7 +301,7 @@ export class LocalRunner implements CommandRunner {
       reply.max = start + this.maxReplyBytes;
       const known = this.knownCommand(single);
       const verdict = known ? dispatcher.dispatchCommand(session, known, args) : dispatcher.dispatch(session, args);
-      const fits = !reply.isCut && reply.pos <= reply.max;
+      const fits = !reply.isTruncated && reply.pos <= reply.max;
       reply.max = Number.POSITIVE_INFINITY;
       if (verdict !== ANSWERED) return false;
       if (fits && this.isStored()) {
@@ -370,7 +370,7 @@ export class LocalRunner implements CommandRunner {
       // Only parked commands and reads may time out. An executed write cannot be undone, so its caller must wait for
       // the disk.
       const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
-      const obstacle = this.obstacleOf(session.parked, mayGiveUp, uptimeMs() - waitsSinceMs);
+      const obstacle = this.waitErrorOf(session.parked, mayGiveUp, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) {
         const begun =
           worker.dispatcher.slices === slicesBefore ? null : worker.executor.commands.byId[session.lastCommand];
@@ -402,7 +402,7 @@ export class LocalRunner implements CommandRunner {
   /**
    * Returns the error with which a call should fail after waiting for `waitedMs`, or null if it should keep waiting.
    */
-  private obstacleOf(isParked: boolean, mayGiveUp: boolean, waitedMs: number): Error | null {
+  private waitErrorOf(isParked: boolean, mayGiveUp: boolean, waitedMs: number): Error | null {
     // A pause or a brief load ends only when the event loop runs, so blocking would never succeed.
     const bits = isParked ? this.worker.access.stateBits() : 0;
     if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');

@@ -1,7 +1,7 @@
 /** Translates one method call, synchronous or not, into the command to run and the conversion of its reply. */
 import type { Command } from '../../engine/api/command.ts';
 import { skeinError } from '../errors.ts';
-import { type Given, isSet, splitArguments, wordsOf } from './method-words.ts';
+import { type Given, isSet, splitArguments, wordsOf } from './argument-encoding.ts';
 import type { Signature } from './signature.ts';
 import type { MethodResult } from './values/method-results.ts';
 import { type Shape, unchanged } from './values/shapes.ts';
@@ -23,7 +23,7 @@ export interface Call {
  * Commands whose methods are no-ops for an empty list, although Redis would reject the command. The result is 0, an
  * empty array or OK.
  */
-const IDLE_IF_EMPTY = new Set(
+const NO_OP_IF_EMPTY = new Set(
   [
     'del unlink exists touch mget mset msetnx msetex sadd srem smismember sunion zadd zrem zmscore zunion geoadd',
     'hset hmset hsetex hdel hmget hgetdel hgetex hpersist hexpire hpexpire hexpireat hpexpireat',
@@ -47,7 +47,7 @@ export function methodCall(signature: Signature, args: readonly unknown[], wants
   const { type, shape, isBinary } = resultFor(signature, given);
   if (hasEmptyList && PUSHES.test(command.fullName))
     return { words: ['LLEN', words[1]], command: undefined, wantsBuffers, shape };
-  const empty = hasEmptyList && IDLE_IF_EMPTY.has(command.fullName) ? emptyOf(type) : undefined;
+  const empty = hasEmptyList && NO_OP_IF_EMPTY.has(command.fullName) ? emptyOf(type) : undefined;
   if (empty !== undefined) return { words: null, command, wantsBuffers, shape: () => empty };
   return { words, command, wantsBuffers: wantsBuffers || isBinary, shape };
 }

@@ -3,7 +3,7 @@ import { atCaller, skeinError } from '../errors.ts';
 import { CallBatch } from './call-batch.ts';
 import { type Call, methodCall, wordsCall } from './method-call.ts';
 import { addMethods } from './typed-methods.ts';
-import { refuseSurplus, usageError } from './usage/argument-errors.ts';
+import { rejectExtraArguments, usageError } from './usage/argument-errors.ts';
 
 export const MULTI_USAGE = "const results = db.multi().set('k', 'v').get('k').exec()";
 
@@ -11,7 +11,7 @@ export const MULTI_USAGE = "const results = db.multi().set('k', 'v').get('k').ex
 export function checkWatchArguments(body: unknown, surplus: readonly unknown[]): void {
   const usage = "watch([key, …], (multi) => multi.set('k', 'v').exec())";
   if (typeof body !== 'function') throw usageError('watch', 'needs a function as its second argument', usage);
-  refuseSurplus(surplus, 'watch', usage);
+  rejectExtraArguments(surplus, 'watch', usage);
 }
 
 /** Implements Multi. After `exec`, or after any call has thrown, all methods throw SKEIN_INVALID_STATE. */
@@ -44,7 +44,7 @@ export class QueuedCommands {
 
   exec(...surplus: unknown[]): unknown {
     try {
-      refuseSurplus(surplus, 'exec', MULTI_USAGE);
+      rejectExtraArguments(surplus, 'exec', MULTI_USAGE);
       this.#close();
       return this.#run(this.#batch);
     } catch (error) {

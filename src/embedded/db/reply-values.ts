@@ -238,7 +238,7 @@ function readName(buf: Buffer): string {
   const end = start + length;
   pos = end + 2;
   const slot = (buf[start] * 31 + buf[end - 1] * 7 + length) % KEPT_NAMES;
-  if (spells(names[slot], buf, start, end)) return names[slot];
+  if (matchesBytes(names[slot], buf, start, end)) return names[slot];
   const name = textOf(buf, start, end);
   // Cache only names with one byte per character. `matchesBytes` could match any other name with the wrong bytes.
   if (name.length === length && length <= KEPT_NAME_BYTES) names[slot] = name;
@@ -246,7 +246,7 @@ function readName(buf: Buffer): string {
 }
 
 /** Returns true if the bytes buf[start, end) equal the character codes of `text`. */
-function spells(text: string, buf: Buffer, start: number, end: number): boolean {
+function matchesBytes(text: string, buf: Buffer, start: number, end: number): boolean {
   if (text.length !== end - start) return false;
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) !== buf[start + i]) return false;
   return true;

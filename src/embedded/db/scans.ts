@@ -1,5 +1,5 @@
 /** The SCAN family as iterators. */
-import { refuseSurplus, usageError } from './usage/argument-errors.ts';
+import { rejectExtraArguments, usageError } from './usage/argument-errors.ts';
 import { scannedScores, tuples } from './values/shapes.ts';
 
 /** The state of one SCAN iteration. It builds the command for each step, and extracts the elements from each reply. */
@@ -20,7 +20,7 @@ export class Scan {
     const method = `${head[0].toLowerCase()}Iterator`;
     const usage = `${method}(${head.length > 1 ? 'key, { match, count }' : '{ match, count, type }'})`;
     if (typeof options !== 'object' || options === null) throw usageError(method, 'takes an object of options', usage);
-    refuseSurplus(surplus, method, usage);
+    rejectExtraArguments(surplus, method, usage);
     for (const [name, value] of Object.entries(options)) {
       if (!['match', 'count', 'type'].includes(name)) throw usageError(method, `has no option ${name}`, usage);
       if (value !== undefined) this.tail.push(name, value);

@@ -8,11 +8,11 @@ import type { AsyncCalls } from './async-calls.ts';
 import { isAnsweredLater, mayBlock, mayWrite, mustWait } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import { type Call, resultOf } from './method-call.ts';
-import { isWord } from './method-words.ts';
+import { isWord } from './argument-encoding.ts';
 import { type Request, releaseRequest, takeRequest } from './request.ts';
 import type { ActiveTransaction } from './transactions/transaction.ts';
 import { checkCallable } from './typed-methods.ts';
-import { refuseSurplus } from './usage/argument-errors.ts';
+import { rejectExtraArguments } from './usage/argument-errors.ts';
 
 /** The state that all views of one runner share. */
 interface Scope {
@@ -35,7 +35,7 @@ export interface View {
  * if `withDatabase` received extra arguments (`surplus`). The upper limit is not checked.
  */
 export function selected(view: View, db: number, surplus: readonly unknown[]): View {
-  refuseSurplus(surplus, 'withDatabase', 'const other = db.withDatabase(1)');
+  rejectExtraArguments(surplus, 'withDatabase', 'const other = db.withDatabase(1)');
   if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `Invalid database number ${db}`);
   return { ...view, db };
 }

@@ -9,12 +9,12 @@ import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { type ChannelListener, Channels } from '../attach/channels.ts';
 import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
 import { relayChannel } from './channel-socket.ts';
-import { nextMessage, type ToOwner } from './door-messages.ts';
-import { DoorPath, gatewayPlace, type Place } from './door-path.ts';
+import { nextMessage, type ToOwner } from './ipc-messages.ts';
+import { IpcPath, gatewayLocation, type JournalLocation } from './ipc-path.ts';
 
 /** The `workerData` of the gateway thread. */
 export interface GatewayData {
-  readonly place: Place;
+  readonly location: JournalLocation;
   /** A connection must present this token first. */
   readonly token: string;
   readonly slot: SlotMemory;
@@ -26,7 +26,7 @@ const NOT_RELAYED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} 
  * Starts listening, then posts a message to `owner`. Any message from `owner` closes all sockets, which lets the thread
  * exit. Rejects with system errors.
  */
-export async function runGateway(owner: MessagePort, { place, token, slot }: GatewayData): Promise<void> {
+export async function runGateway(owner: MessagePort, { location, token, slot }: GatewayData): Promise<void> {
   const channels: Channels = new Channels({
     input: slot.transactionReplies,
     output: slot.transactionRequests,
@@ -44,7 +44,7 @@ export async function runGateway(owner: MessagePort, { place, token, slot }: Gat
     relayChannel(channels, channel, socket);
     socket.resume();
   });
-  const path = new DoorPath(gatewayPlace(place));
+  const path = new IpcPath(gatewayLocation(location));
   try {
     await path.listen(listener);
   } catch (error) {

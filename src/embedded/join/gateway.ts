@@ -7,7 +7,7 @@ import { TransactionServer } from '../attach/transaction-server.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
 import type { GatewayData } from './gateway-thread.ts';
 
-export interface GatewayDeps extends Pick<GatewayData, 'place' | 'token'> {
+export interface GatewayDeps extends Pick<GatewayData, 'location' | 'token'> {
   readonly host: EmbeddedHost;
   readonly worker: WorkerThread;
   /** The client name in CLIENT LIST. */
@@ -39,9 +39,9 @@ export class Gateway {
   }
 
   private start(): NonNullable<Gateway['running']> {
-    const { host, worker, place, token, clientName, mayBegin } = this.deps;
+    const { host, worker, location, token, clientName, mayBegin } = this.deps;
     const slot = createSlot(0);
-    const workerData: GatewayData = { place, token, slot };
+    const workerData: GatewayData = { location, token, slot };
     const thread = newThread('gateway', { name: 'skein gateway', workerData, trackUnmanagedFds: false });
     const transactions = new TransactionServer(worker, slot, clientName, mayBegin);
     const listening = Promise.withResolvers<void>();

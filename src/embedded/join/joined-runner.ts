@@ -12,7 +12,7 @@ import { serverClosed, skeinError } from '../errors.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { addOnMethod } from '../thread-server.ts';
 import { JoinedTransactions } from './joined-transactions.ts';
-import type { Pulse } from './link-data.ts';
+import type { Heartbeat } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';
 
 /**
@@ -35,22 +35,22 @@ export class JoinedRunner implements CommandRunner {
   private readonly pool: ConnectionPool<OwnerConnection>;
   private readonly transactions: JoinedTransactions;
 
-  constructor(memory: Pick<Admission, 'control' | 'slot'>, lifeline: MessagePort, pulse: Pulse) {
+  constructor(memory: Pick<Admission, 'control' | 'slot'>, lifeline: MessagePort, heartbeat: Heartbeat) {
     const link = new ServerLink(memory, lifeline);
     this.lifeline = lifeline.on('message', (program: ProgramAdmission) => this.useOwnServer(program));
     const onGreeting = (id: string): void => {
       if (id !== this.ownerId) this.epoch++;
       this.ownerId = id;
     };
-    const onTimeout = (connection: OwnerConnection, error: Error) => this.pool.rejectQueuedBehind(connection, error);
-    const deps: OwnerConnectionDeps = { link, pulse, sessions: [], onGreeting, onTimeout };
+    const onTimeout = (connection: OwnerConnection, error: Error) => this.pool.rejectWaitingFor(connection, error);
+    const deps: OwnerConnectionDeps = { link, heartbeat, sessions: [], onGreeting, onTimeout };
     this.link = link;
     this.connection = new OwnerConnection(deps);
     this.pool = new ConnectionPool(() => new OwnerConnection(deps));
     const watchWait = (mayHaveCommitted: boolean): (() => void) => {
-      const startTick = pulse.ticks;
+      const startTick = heartbeat.ticks;
       return () => {
-        if (pulse.isOverdue(startTick)) throw pulse.timeoutError(mayHaveCommitted);
+        if (heartbeat.isOverdue(startTick)) throw heartbeat.timeoutError(mayHaveCommitted);
       };
     };
     const checkRequest = (request: Request): void => this.check(request);
@@ -93,7 +93,7 @@ export class JoinedRunner implements CommandRunner {
     const { link, pool } = this;
     if (pool.active === null) return;
     link.waitUntil(() => {
-      pool.active?.checkPulse();
+      pool.active?.checkHeartbeat();
       return pool.active === null;
     });
   }

@@ -12,22 +12,22 @@ import { createExitFlag, forwardExit } from '../exit-hooks.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
 import { STACK_MB } from '../thread-server.ts';
-import { enter, THIS_THREAD } from './door-messages.ts';
-import type { Place } from './door-path.ts';
+import { connectToOwner, THIS_THREAD } from './ipc-messages.ts';
+import type { JournalLocation } from './ipc-path.ts';
 import { JoinedRunner } from './joined-runner.ts';
-import { type FromLink, type LinkData, Pulse } from './link-data.ts';
+import { type FromLink, type LinkData, Heartbeat } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 
 /** Joins the owner, or takes over if the owner has just exited. Rejects like createServer. */
 export async function joinOwner(
-  place: Place,
+  location: JournalLocation,
   settings: ExplicitSettings,
   options: ServerOptions,
 ): Promise<SkeinServer> {
-  if (options.clock === 'fake-timers') throw onlyForFirst("The option clock: 'fake-timers'");
-  return new JoinedServer(place, settings, options, THIS_THREAD).whenJoined();
+  if (options.clock === 'fake-timers') throw ownerOnlyError("The option clock: 'fake-timers'");
+  return new JoinedServer(location, settings, options, THIS_THREAD).whenJoined();
 }
 
 /**
@@ -35,11 +35,11 @@ export async function joinOwner(
  * is made. Rejects like createServer.
  */
 export async function proposeSettings(
-  place: Place,
+  location: JournalLocation,
   settings: ExplicitSettings,
   { ownerTimeout }: ServerOptions,
 ): Promise<void> {
-  const server = await new JoinedServer(place, settings, { port: false, ownerTimeout }, '').whenJoined();
+  const server = await new JoinedServer(location, settings, { port: false, ownerTimeout }, '').whenJoined();
   await server.close();
 }
 
@@ -48,14 +48,14 @@ export function warnOfOption(text: string): void {
   process.emitWarning(text, { code: 'SKEIN_OPTION_NOT_APPLIED' });
 }
 
-function onlyForFirst(what: string, advice = ''): Error {
+function ownerOnlyError(what: string, advice = ''): Error {
   return skeinError(
     'SKEIN_INVALID_STATE',
     `${what} works only in the process that opened the directory first${advice}`,
   );
 }
 
-const refuseClock = (): Promise<void> => Promise.reject(onlyForFirst('Changing the clock'));
+const refuseClock = (): Promise<void> => Promise.reject(ownerOnlyError('Changing the clock'));
 const SYSTEM_CLOCK: ServerClock = {
   now: realNow,
   advance: refuseClock,
@@ -82,9 +82,9 @@ class JoinedServer implements SkeinServer {
   /** The error with which `closed` rejects when the link thread exits, or null after an orderly close. */
   private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The link thread to the directory owner exited');
 
-  constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
+  constructor(location: JournalLocation, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
     const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
-    const pulse = new Pulse(timeoutMs);
+    const heartbeat = new Heartbeat(timeoutMs);
     const memory = { control: createControl(), slot: createSlot(0) };
     const { port1, port2: lifeline } = new MessageChannel();
     this.hasFixedPort = settings.some(([name]) => name === 'port');
@@ -92,11 +92,11 @@ class JoinedServer implements SkeinServer {
     const data: LinkData = {
       ...memory,
       ...wishes,
-      place,
+      location,
       settings,
       thread,
       lifeline,
-      pulse: pulse.memory,
+      heartbeat: heartbeat.memory,
       exitFlag: createExitFlag(),
     };
     this.thread = newThread('link', {
@@ -107,7 +107,7 @@ class JoinedServer implements SkeinServer {
       resourceLimits: { stackSizeMb: STACK_MB },
     });
     forwardExit(this.thread, data.exitFlag);
-    this.runner = new JoinedRunner(memory, port1, pulse);
+    this.runner = new JoinedRunner(memory, port1, heartbeat);
     this.thread.on('message', (message: FromLink) => this.onMessage(message, log));
     this.thread.on('error', (cause) => {
       this.failure = skeinError('SKEIN_SERVER_FAILED', `The link to the directory owner failed: ${cause}`, { cause });
@@ -162,13 +162,13 @@ class JoinedServer implements SkeinServer {
 
   connect(): Duplex {
     if (this.hasEnded) throw serverClosed();
-    const socket = enter(this.joined.entrance, 'client');
+    const socket = connectToOwner(this.joined.endpoint, 'client');
     this.clients.add(socket);
     return socket.on('close', () => this.clients.delete(socket));
   }
 
   share(): never {
-    throw onlyForFirst('share()', '. Call createServer() with the same dir in each thread instead');
+    throw ownerOnlyError('share()', '. Call createServer() with the same dir in each thread instead');
   }
 
   async flush(): Promise<void> {
@@ -176,11 +176,11 @@ class JoinedServer implements SkeinServer {
   }
 
   snapshot(): Promise<never> {
-    return Promise.reject(onlyForFirst('snapshot()'));
+    return Promise.reject(ownerOnlyError('snapshot()'));
   }
 
   restore(): Promise<never> {
-    return Promise.reject(onlyForFirst('restore()'));
+    return Promise.reject(ownerOnlyError('restore()'));
   }
 
   async close(): Promise<void> {

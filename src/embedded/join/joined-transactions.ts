@@ -9,7 +9,7 @@ import { TransactionClient, type TransactionClientDeps } from '../attach/transac
 import type { RunBody } from '../db/command-runner.ts';
 import { Request } from '../db/request.ts';
 import { transactionAborted } from '../db/transactions/transaction.ts';
-import { newOnceSession, unknownOutcome } from './deliveries.ts';
+import { newOnceSession, unknownOutcome } from './exactly-once-sender.ts';
 import type { OwnerConnection } from './owner-connection.ts';
 
 /** Runs the transactions of one process. `connection` carries the requests outside of transactions. */

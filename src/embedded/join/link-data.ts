@@ -3,13 +3,13 @@ import type { MessagePort } from 'node:worker_threads';
 import type { SlotMemory } from '../attach/link-memory.ts';
 import { type CodedError, type SentError, skeinError } from '../errors.ts';
 import type { ExitRequest } from '../exit-hooks.ts';
-import type { Entrance, Welcome } from './door-messages.ts';
-import type { Place } from './door-path.ts';
+import type { Endpoint, Welcome } from './ipc-messages.ts';
+import type { JournalLocation } from './ipc-path.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 /** The `workerData` of the link thread. */
 export interface LinkData {
-  readonly place: Place;
+  readonly location: JournalLocation;
   readonly settings: ExplicitSettings;
   /** THIS_THREAD of the application's thread. */
   readonly thread: string;
@@ -25,7 +25,7 @@ export interface LinkData {
    */
   readonly lifeline: MessagePort;
   /** See Heartbeat. */
-  readonly pulse: SharedArrayBuffer;
+  readonly heartbeat: SharedArrayBuffer;
   readonly timeoutMs: number;
   readonly exitFlag: Int32Array;
 }
@@ -37,7 +37,7 @@ export type ToLink = 'close' | ExitRequest;
  * 0.
  */
 export type FromLink =
-  | { kind: 'joined'; entrance: Entrance; welcome: Welcome; port: number }
+  | { kind: 'joined'; endpoint: Endpoint; welcome: Welcome; port: number }
   | { kind: 'log'; line: string }
   | { kind: 'refused'; text: string }
   | { kind: 'warning'; text: string }
@@ -45,13 +45,13 @@ export type FromLink =
 
 export const TICK_MS = 500;
 
-const [TICKS, HEARD_AT] = [0, 1];
+const [TICKS, LAST_ACTIVITY] = [0, 1];
 
 /**
  * Measures how long the owner has been unresponsive. The link thread counts ticks instead of reading a clock, so no
  * time is counted while this process is suspended, the machine sleeps, or the link thread loads the data.
  */
-export class Pulse {
+export class Heartbeat {
   readonly memory: SharedArrayBuffer;
   private readonly words: Int32Array;
   private readonly timeoutMs: number;
@@ -70,8 +70,8 @@ export class Pulse {
     Atomics.add(this.words, TICKS, 1);
   }
 
-  recordSignOfLife(): void {
-    Atomics.store(this.words, HEARD_AT, this.ticks);
+  recordActivity(): void {
+    Atomics.store(this.words, LAST_ACTIVITY, this.ticks);
   }
 
   /**
@@ -79,7 +79,7 @@ export class Pulse {
    * earliest.
    */
   isOverdue(startTick: number): boolean {
-    const silentTicks = this.ticks - Math.max(startTick, Atomics.load(this.words, HEARD_AT));
+    const silentTicks = this.ticks - Math.max(startTick, Atomics.load(this.words, LAST_ACTIVITY));
     return silentTicks > Math.ceil(this.timeoutMs / TICK_MS);
   }
 

@@ -25,16 +25,16 @@ import { errorToSend, skeinError } from '../errors.ts';
 import { exitThread, reportExit } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
 import {
-  type Entrance,
-  enter,
+  type Endpoint,
+  connectToOwner,
   type FromOwner,
   nextMessage,
   PROTOCOL,
   sendMessage,
   type Welcome,
-} from './door-messages.ts';
-import { DoorPath, gatewayPlace, lockOwnership, proofPath } from './door-path.ts';
-import { type FromLink, type LinkData, Pulse, TICK_MS, type ToLink } from './link-data.ts';
+} from './ipc-messages.ts';
+import { IpcPath, gatewayLocation, lockOwnership, proofPath } from './ipc-path.ts';
+import { type FromLink, type LinkData, Heartbeat, TICK_MS, type ToLink } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 /** The delay between attempts to join. Every JOINS_PER_LOCK attempts, the thread also tries to acquire the lock. */
@@ -57,9 +57,9 @@ const START_PAUSES_MS = [100, 1000];
 export class LinkThread {
   private readonly program: MessagePort;
   private readonly data: LinkData;
-  private readonly pulse: Pulse;
-  private readonly door: DoorPath;
-  private gateway: DoorPath | null = null;
+  private readonly heartbeat: Heartbeat;
+  private readonly ipcPath: IpcPath;
+  private gateway: IpcPath | null = null;
   private readonly channels: Channels;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
@@ -69,8 +69,8 @@ export class LinkThread {
   private mayPing = false;
   private lastRefusal = '';
   /** The current owner's endpoint, or null while no owner has admitted this process. */
-  private entrance: Entrance | null = null;
-  private readonly waiting = new Set<(entrance: Entrance) => void>();
+  private endpoint: Endpoint | null = null;
+  private readonly waiting = new Set<(endpoint: Endpoint) => void>();
   private hasJoined = false;
   private isSuccessor = false;
   private lock: FileLock | null = null;
@@ -82,8 +82,8 @@ export class LinkThread {
     this.program = program;
     this.data = data;
     this.settings = data.settings;
-    this.pulse = new Pulse(data.timeoutMs, data.pulse);
-    this.door = new DoorPath(data.place);
+    this.heartbeat = new Heartbeat(data.timeoutMs, data.heartbeat);
+    this.ipcPath = new IpcPath(data.location);
     const { requests: input, replies: output } = data.slot;
     this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
   }
@@ -104,9 +104,9 @@ export class LinkThread {
       if (data.forwards) await this.openPort();
       // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
       for (let attempt = 1; !this.isEnding; attempt++) {
-        if (attempt < 0) this.pulse.recordSignOfLife();
+        if (attempt < 0) this.heartbeat.recordActivity();
         else if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
-        if (await this.stayWithOwner()) attempt = this.isSuccessor ? -1 : -1 - SUCCESSOR_HEAD_START;
+        if (await this.joinAndMonitorOwner()) attempt = this.isSuccessor ? -1 : -1 - SUCCESSOR_HEAD_START;
         else await pause(RETRY_MS);
       }
     } catch (error) {
@@ -115,10 +115,10 @@ export class LinkThread {
   }
 
   private tick(): void {
-    const { pulse } = this;
-    pulse.tick();
-    if (this.isLoading) pulse.recordSignOfLife();
-    if (!this.hasJoined && pulse.isOverdue(0)) void this.end(pulse.timeoutError(false));
+    const { heartbeat } = this;
+    heartbeat.tick();
+    if (this.isLoading) heartbeat.recordActivity();
+    if (!this.hasJoined && heartbeat.isOverdue(0)) void this.end(heartbeat.timeoutError(false));
     if (this.mayPing) sendMessage(this.control!, { kind: 'ping' });
     this.mayPing = false;
   }
@@ -136,20 +136,20 @@ export class LinkThread {
       (thrown: unknown) => failure ?? thrown,
     );
     this.lock?.release();
-    this.door.close();
+    this.ipcPath.close();
     this.gateway?.close();
     markClosed(new Int32Array(this.data.control));
-    this.tell({ kind: 'ended', ...errorToSend(error) });
+    this.notifyProgram({ kind: 'ended', ...errorToSend(error) });
   }
 
-  private tell(message: FromLink): void {
+  private notifyProgram(message: FromLink): void {
     this.program.postMessage(message);
   }
 
   // ---- finding the owner
 
   private async tryToOwn(): Promise<void> {
-    this.lock = lockOwnership(this.data.place);
+    this.lock = lockOwnership(this.data.location);
     if (this.lock === null) return;
     this.isLoading = true;
     const server = await (this.server = this.startServer());
@@ -165,9 +165,9 @@ export class LinkThread {
 
   private async startServer(): Promise<EmbeddedServer> {
     const { startInThisThread } = await import('../embedded-server.ts');
-    const { place, wantsLog } = this.data;
-    const log = wantsLog ? (line: string) => this.tell({ kind: 'log', line }) : undefined;
-    const start = () => startInThisThread({ dir: place.dir, port: false, log }, { place, inherited: this.settings });
+    const { location, wantsLog } = this.data;
+    const log = wantsLog ? (line: string) => this.notifyProgram({ kind: 'log', line }) : undefined;
+    const start = () => startInThisThread({ dir: location.dir, port: false, log }, { location, inherited: this.settings });
     let starting = start();
     for (const ms of START_PAUSES_MS) starting = starting.catch(() => pause(ms).then(start));
     return starting;
@@ -177,8 +177,8 @@ export class LinkThread {
    * Joins the owner and stays connected. Resolves with true when the owner has disconnected, or with false if this
    * process was not admitted.
    */
-  private async stayWithOwner(): Promise<boolean> {
-    const found = this.isEnding ? null : this.door.find();
+  private async joinAndMonitorOwner(): Promise<boolean> {
+    const found = this.isEnding ? null : this.ipcPath.find();
     if (found === null) return false;
     const socket = (this.control = net.connect(found.address));
     let refusal = null as string | null;
@@ -188,13 +188,13 @@ export class LinkThread {
     sendMessage(socket, { kind: 'join', protocol: PROTOCOL });
     let message = await nextMessage<FromOwner>(socket);
     if (message?.kind === 'prove' && message.secret === (found.secret ?? message.secret))
-      message = await this.converse(socket, found.address, message.nonce);
+      message = await this.handleOwnerMessages(socket, found.address, message.nonce);
     socket.destroy();
-    const wasWelcome = this.entrance !== null;
-    this.entrance = null;
+    const wasWelcome = this.endpoint !== null;
+    this.endpoint = null;
     this.mayPing = false;
     if (message?.kind === 'refusal') refusal = message.text;
-    if (refusal !== null) await this.onRefusal(`${this.data.place.dir} cannot be opened: ${refusal}`);
+    if (refusal !== null) await this.onRefusal(`${this.data.location.dir} cannot be opened: ${refusal}`);
     return wasWelcome;
   }
 
@@ -202,9 +202,9 @@ export class LinkThread {
    * Creates the proof file, then handles the owner's messages. Resolves with the owner's refusal, or with null when the
    * connection closes.
    */
-  private async converse(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
-    const { place, thread } = this.data;
-    const proof = proofPath(place, nonce);
+  private async handleOwnerMessages(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
+    const { location, thread } = this.data;
+    const proof = proofPath(location, nonce);
     writeFileSync(proof, '');
     const startedMs = this.lock === null ? performance.timeOrigin : 0;
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, isRejoin: this.hasJoined, startedMs });
@@ -214,19 +214,19 @@ export class LinkThread {
       // The owner normally removes the proof file, but it may have exited before doing so.
       if (message === null) removeQuietly(systemFiles, proof);
       if (message === null || message.kind === 'refusal') return message;
-      this.pulse.recordSignOfLife();
-      if (message.kind === 'welcome') this.onWelcome(this.entrance ?? { address, token: message.token }, message);
-      else if (message.kind === 'warning') this.tell({ kind: 'warning', text: `${place.dir}: ${message.text}` });
+      this.heartbeat.recordActivity();
+      if (message.kind === 'welcome') this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
+      else if (message.kind === 'warning') this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${message.text}` });
     }
   }
 
-  private onWelcome(entrance: Entrance, welcome: Welcome): void {
-    this.entrance = entrance;
+  private onWelcome(endpoint: Endpoint, welcome: Welcome): void {
+    this.endpoint = endpoint;
     this.settings = welcome.settings;
     this.isSuccessor = welcome.isSuccessor;
     this.hasJoined = true;
-    this.tell({ kind: 'joined', entrance, welcome, port: this.port });
-    for (const run of this.waiting) run(entrance);
+    this.notifyProgram({ kind: 'joined', endpoint, welcome, port: this.port });
+    for (const run of this.waiting) run(endpoint);
     this.waiting.clear();
   }
 
@@ -237,16 +237,16 @@ export class LinkThread {
    */
   private async onRefusal(text: string): Promise<void> {
     if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
-    if (text !== this.lastRefusal) this.tell({ kind: 'refused', text });
+    if (text !== this.lastRefusal) this.notifyProgram({ kind: 'refused', text });
     this.lastRefusal = text;
     await pause(TICK_MS);
   }
 
   // ---- relaying
 
-  private withOwner(run: (entrance: Entrance) => void): void {
-    if (this.entrance === null) this.waiting.add(run);
-    else run(this.entrance);
+  private withOwner(run: (endpoint: Endpoint) => void): void {
+    if (this.endpoint === null) this.waiting.add(run);
+    else run(this.endpoint);
   }
 
   /**
@@ -255,7 +255,7 @@ export class LinkThread {
    */
   private async openPort(): Promise<void> {
     const listener = net.createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      const forward = (entrance: Entrance): void => relay(client, enter(entrance, 'client'));
+      const forward = (endpoint: Endpoint): void => relay(client, connectToOwner(endpoint, 'client'));
       client.on('error', () => client.destroy()).on('close', () => this.waiting.delete(forward));
       this.withOwner(forward);
     });
@@ -270,41 +270,41 @@ export class LinkThread {
    * BEGIN of a transaction. No more bytes follow until the owner has responded.
    */
   private accept(channel: Channel): void {
-    let open = (entrance: Entrance): void => this.join(channel, entrance);
+    let open = (endpoint: Endpoint): void => this.join(channel, endpoint);
     const onBytes = (buf: Buffer, start: number, end: number): void => {
       const begin = isControlMessage(buf, start) ? copyOf(buf, start, end) : null;
       if (begin !== null)
-        open = (entrance) => void this.joinGateway(channel, entrance, begin).catch((e) => this.end(e));
+        open = (endpoint) => void this.joinGateway(channel, endpoint, begin).catch((e) => this.end(e));
       this.withOwner(open);
     };
     channel.listener = { onBytes, onSent() {}, onClosed: () => this.waiting.delete(open) };
   }
 
-  private join(channel: Channel, entrance: Entrance): void {
-    const socket = enter(entrance, 'db');
+  private join(channel: Channel, endpoint: Endpoint): void {
+    const socket = connectToOwner(endpoint, 'db');
     socket.on('close', () => {
-      if (socket.bytesRead === 0 && channel.listener !== null) this.forgetOwner(entrance);
+      if (socket.bytesRead === 0 && channel.listener !== null) this.forgetOwner(endpoint);
     });
     relayChannel(this.channels, channel, socket);
   }
 
   /** Asks the owner to start its gateway, and relays the channel there. */
-  private async joinGateway(channel: Channel, entrance: Entrance, begin: Buffer): Promise<void> {
+  private async joinGateway(channel: Channel, endpoint: Endpoint, begin: Buffer): Promise<void> {
     const { channels } = this;
     // If this thread runs the server, it blocks during a transaction and cannot also relay it. Close the channel, so
     // that the application retries as an attached thread.
     if (this.lock !== null) return channels.close(channel);
-    const request = enter(entrance, 'transactions').on('error', () => {});
+    const request = connectToOwner(endpoint, 'transactions').on('error', () => {});
     const answer = await nextMessage<FromOwner>(request);
     request.destroy();
-    if (answer?.kind === 'gateway') this.gateway ??= new DoorPath(gatewayPlace(this.data.place));
+    if (answer?.kind === 'gateway') this.gateway ??= new IpcPath(gatewayLocation(this.data.location));
     const found = answer?.kind === 'gateway' ? this.gateway!.find() : null;
     if (found !== null && channel.listener !== null) {
-      const socket = enter({ ...entrance, address: found.address }, 'transactions');
+      const socket = connectToOwner({ ...endpoint, address: found.address }, 'transactions');
       socket.write(begin);
       return relayChannel(channels, channel, socket);
     }
-    if (answer === null) this.forgetOwner(entrance);
+    if (answer === null) this.forgetOwner(endpoint);
     if (answer?.kind === 'refusal') {
       const error = `-ERR The owner of the directory cannot serve transactions: ${answer.text.split('\n', 1)[0]}\r\n`;
       const message = endMessage(Buffer.from(error));
@@ -317,7 +317,7 @@ export class LinkThread {
    * Closes the `join` connection so that the owner is looked up again. Called when a connection got no response,
    * because the owner has exited or been replaced.
    */
-  private forgetOwner(entrance: Entrance): void {
-    if (this.entrance === entrance) this.control!.destroy();
+  private forgetOwner(endpoint: Endpoint): void {
+    if (this.endpoint === endpoint) this.control!.destroy();
   }
 }

@@ -12,7 +12,7 @@ import { type FileLock, fileIdentity } from '../../env/file-lock.ts';
 import type { Db } from '../db/db-api.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from '../program-api.ts';
-import { lockOwnership, type Place } from './door-path.ts';
+import { lockOwnership, type JournalLocation } from './ipc-path.ts';
 import { joinOwner, proposeSettings, warnOfOption } from './joined-server.ts';
 import { explicitSettings } from './shared-settings.ts';
 
@@ -39,7 +39,7 @@ const OPENED = Symbol.for(`skein-server ${SKEIN_VERSION} directories`);
  * Returns the journal location for these settings. Returns null without an AOF or for a replica, because a next owner
  * could not resume from the files.
  */
-export function placeOf({ values }: LoadedSettings): Place | null {
+export function journalLocationOf({ values }: LoadedSettings): JournalLocation | null {
   if (values.get('appendonly') !== 1 || values.get('replicaof') !== '') return null;
   const [dir, name] = (['dir', 'appenddirname'] as const).map((one) => fromByteString(values.get(one) as string));
   return { dir, name };
@@ -50,32 +50,32 @@ export function placeOf({ values }: LoadedSettings): Place | null {
  * the ownership lock, and must start a server with an IPC server.
  */
 export async function openDirectory(
-  place: Place,
+  location: JournalLocation,
   loaded: LoadedSettings,
   options: ServerOptions,
   startOwner: () => Promise<SkeinServer>,
 ): Promise<SkeinServer> {
   const all = ((globalThis as { [OPENED]?: Map<string, Opened> })[OPENED] ??= new Map());
-  const key = `${fileIdentity(place.dir)}/${place.name}`;
+  const key = `${fileIdentity(location.dir)}/${location.name}`;
   while (all.get(key)?.users === 0) await all.get(key)!.ended;
   const settings = explicitSettings(loaded);
   let opened = all.get(key);
   if (opened === undefined) {
-    const lock = lockOwnership(place);
-    const server = lock === null ? joinOwner(place, settings, options) : startOwner();
+    const lock = lockOwnership(location);
+    const server = lock === null ? joinOwner(location, settings, options) : startOwner();
     const release = (): void => {
       if (all.get(key)?.server === server) all.delete(key);
       lock?.release();
     };
     const ended = server.then(({ closed }) => closed).then(release, release);
     all.set(key, (opened = { options, settings: new Map(settings), lock, server, ended, users: 0 }));
-  } else checkLaterOpener(place, opened, options);
+  } else checkLaterOpener(location, opened, options);
   opened.users++;
   let server: OpenServer | undefined;
   try {
     server = new OpenServer(await opened.server, opened);
     if (settings.some(([name, value]) => opened.settings.get(name) !== value))
-      await proposeSettings(place, settings, options);
+      await proposeSettings(location, settings, options);
     for (const [name, value] of settings) opened.settings.set(name, value);
     return server;
   } catch (error) {
@@ -88,7 +88,7 @@ export async function openDirectory(
  * Checks a later caller's non-setting options, which only the first caller on a thread can choose. Throws or warns if
  * they conflict.
  */
-function checkLaterOpener({ dir }: Place, first: Opened, options: ServerOptions): void {
+function checkLaterOpener({ dir }: JournalLocation, first: Opened, options: ServerOptions): void {
   const refusal = (text: string): Error => skeinError('SKEIN_START_FAILED', `${dir} cannot be opened: ${text}`);
   if (first.lock?.isLost() === true) throw refusal('its files were removed, but this thread still has it open');
   if (options.clock === 'fake-timers' && first.options.clock !== 'fake-timers')

@@ -52,7 +52,7 @@ function isLikeInTransaction({ run, hasSteps, flagBits, spec }: Command): boolea
 }
 
 /** Returns true if a request can be batched with other requests that have the same `repeat` policy. */
-export function mayShareTrip({ command, args }: Request): boolean {
+export function isBatchable({ command, args }: Request): boolean {
   return command?.oneKey === true && !command.isScript && isLikeInTransaction(command) && !mayBlock({ command, args });
 }
 

@@ -13,18 +13,18 @@ import type { PooledConnection } from '../db/connection-pool.ts';
 import { errorText, isFailure, replyValue, requestResult } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { replyError, skeinError } from '../errors.ts';
-import { Deliveries, newOnceSession, type OnceSession, type Steps } from './deliveries.ts';
-import { type Pulse, TICK_MS } from './link-data.ts';
-import { combined, mayShareTrip, type Outgoing, outgoingOf } from './outgoing.ts';
+import { ExactlyOnceSender, newOnceSession, type OnceSession, type Steps } from './exactly-once-sender.ts';
+import { type Heartbeat, TICK_MS } from './link-data.ts';
+import { combined, isBatchable, type Outgoing, outgoingOf } from './outgoing.ts';
 
 /** The maximum number of calls and bytes in one batch. */
-const MAX_TRIP_CALLS = 128;
-const MAX_TRIP_BYTES = 64 * 1024;
+const MAX_BATCH_CALLS = 128;
+const MAX_BATCH_BYTES = 64 * 1024;
 const LF = 10;
 
 export interface OwnerConnectionDeps {
   readonly link: ServerLink;
-  readonly pulse: Pulse;
+  readonly heartbeat: Heartbeat;
   /**
    * The CLIENT ONCE sessions of closed connections. They are reused, because each session occupies a key for an hour.
    */
@@ -40,12 +40,12 @@ export interface OwnerConnectionDeps {
 interface Call {
   readonly request: Outgoing;
   readonly wantsBuffers: boolean;
-  mayShareTrip: boolean;
+  isBatchable: boolean;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
 
-interface Trip {
+interface Batch {
   readonly calls: readonly Call[];
   readonly steps: Steps<void>;
   readonly startTick: number;
@@ -60,9 +60,9 @@ export class OwnerConnection implements PooledConnection {
   onIdle = (): void => {};
   private readonly deps: OwnerConnectionDeps;
   private readonly session: OnceSession;
-  private readonly deliveries: Deliveries;
+  private readonly sender: ExactlyOnceSender;
   private readonly queue = new Denque<Call>();
-  private trip: Trip | null = null;
+  private batch: Batch | null = null;
   private timer: NodeJS.Timeout | null = null;
   private receiver: { pushes: PushReceiver; wantsBuffers: boolean } | null = null;
   /** The confirmed subscribe request, which is resent to each new owner. */
@@ -76,11 +76,11 @@ export class OwnerConnection implements PooledConnection {
       onChange: () => this.advance(),
       onGreeting: deps.onGreeting,
     };
-    this.deliveries = new Deliveries(deps.link, listener, this.session);
+    this.sender = new ExactlyOnceSender(deps.link, listener, this.session);
   }
 
   get isIdle(): boolean {
-    return this.trip === null && this.queue.isEmpty();
+    return this.batch === null && this.queue.isEmpty();
   }
 
   /** See CommandRunner.run. It blocks the thread. */
@@ -99,13 +99,13 @@ export class OwnerConnection implements PooledConnection {
     this.add({
       request: outgoingOf(request),
       wantsBuffers: request.wantsBuffers,
-      mayShareTrip: false,
+      isBatchable: false,
       resolve,
       reject,
     });
     try {
       link.waitUntil(() => {
-        if (result === null) this.checkPulse();
+        if (result === null) this.checkHeartbeat();
         return result !== null;
       });
     } catch (error) {
@@ -116,7 +116,7 @@ export class OwnerConnection implements PooledConnection {
 
   /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
   runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    return this.send(outgoingOf(request), request.wantsBuffers, mayShareTrip(request), signal);
+    return this.send(outgoingOf(request), request.wantsBuffers, isBatchable(request), signal);
   }
 
   async subscribe(request: Request, count: number, pushes: PushReceiver): Promise<void> {
@@ -143,20 +143,20 @@ export class OwnerConnection implements PooledConnection {
   private send(
     request: Outgoing,
     wantsBuffers: boolean,
-    mayShareTrip: boolean,
+    isBatchable: boolean,
     signal?: AbortSignal,
   ): Promise<unknown> {
     if (this.isClosed) return Promise.reject(this.deps.link.closedError());
     return abortable(
       signal,
       (reason) => this.end(reason),
-      (resolve, reject) => this.add({ request, wantsBuffers, mayShareTrip, resolve, reject }),
+      (resolve, reject) => this.add({ request, wantsBuffers, isBatchable, resolve, reject }),
     );
   }
 
   private add(call: Call): void {
     this.queue.push(call);
-    if (this.trip === null) this.advance();
+    if (this.batch === null) this.advance();
   }
 
   private onPush(push: Buffer): boolean {
@@ -171,52 +171,52 @@ export class OwnerConnection implements PooledConnection {
    * empty.
    */
   private advance(): void {
-    const failure = this.receiver === null ? undefined : this.deliveries.wire?.replies.find(isFailure);
+    const failure = this.receiver === null ? undefined : this.sender.connection?.replies.find(isFailure);
     // A failed subscribe command gets a single error reply, not one reply per channel.
     if (failure !== undefined) this.end(replyError(errorText(failure)));
-    for (let trip: Trip | null; (trip = this.trip ??= this.nextTrip()) !== null; this.trip = null) {
+    for (let batch: Batch | null; (batch = this.batch ??= this.nextBatch()) !== null; this.batch = null) {
       try {
-        if (trip.steps.next().done) continue;
-        this.timer ??= setInterval(() => this.checkPulse(), TICK_MS).unref();
+        if (batch.steps.next().done) continue;
+        this.timer ??= setInterval(() => this.checkHeartbeat(), TICK_MS).unref();
         return;
       } catch (error) {
-        this.giveUp(trip, error);
+        this.giveUp(batch, error);
       }
     }
     this.stopTimer();
     this.onIdle();
   }
 
-  private nextTrip(): Trip | null {
+  private nextBatch(): Batch | null {
     const { queue, subscription } = this;
-    const startTick = this.deps.pulse.ticks;
-    if (subscription !== null && !this.isClosed && this.deliveries.wire!.isClosed)
+    const startTick = this.deps.heartbeat.ticks;
+    if (subscription !== null && !this.isClosed && this.sender.connection!.isClosed)
       return { calls: [], steps: this.renew(subscription), startTick };
     const first = queue.shift();
     if (first === undefined) return null;
     const calls = [first];
-    for (let bytes = first.request.bytes.length; calls.length < MAX_TRIP_CALLS; calls.push(queue.shift()!)) {
+    for (let bytes = first.request.bytes.length; calls.length < MAX_BATCH_CALLS; calls.push(queue.shift()!)) {
       const next = queue.peekFront();
-      if (next === undefined || !goTogether(first, next) || (bytes += next.request.bytes.length) > MAX_TRIP_BYTES)
+      if (next === undefined || !canBatchTogether(first, next) || (bytes += next.request.bytes.length) > MAX_BATCH_BYTES)
         break;
     }
-    return { calls, steps: calls.length === 1 ? this.runOne(first) : this.runTogether(calls), startTick };
+    return { calls, steps: calls.length === 1 ? this.runOne(first) : this.runBatched(calls), startTick };
   }
 
   private *runOne(call: Call): Steps<void> {
-    const replies = yield* this.deliveries.deliver(call.request);
+    const replies = yield* this.sender.deliver(call.request);
     settle(call, replies.pop()!, replies.find(isFailure));
   }
 
-  private *runTogether(calls: readonly Call[]): Steps<void> {
+  private *runBatched(calls: readonly Call[]): Steps<void> {
     const request = combined(calls.map((call) => call.request));
-    const replies = yield* this.deliveries.deliver(request);
+    const replies = yield* this.sender.deliver(request);
     if (request.repeat === 'again') return calls.forEach((call, i) => void settle(call, replies[i]));
     const results = replies.at(-1)!;
     if (isFailure(results)) {
       // One rejected command aborts the whole transaction. Requeue the calls individually, so that each gets its own
       // reply.
-      for (const call of calls.toReversed()) this.queue.unshift({ ...call, mayShareTrip: false });
+      for (const call of calls.toReversed()) this.queue.unshift({ ...call, isBatchable: false });
       return;
     }
     let start = results.indexOf(LF) + 1;
@@ -224,33 +224,33 @@ export class OwnerConnection implements PooledConnection {
   }
 
   private *renew(subscription: Outgoing): Steps<void> {
-    yield* this.deliveries.reconnect(subscription.db);
-    yield* this.deliveries.deliver(subscription);
+    yield* this.sender.reconnect(subscription.db);
+    yield* this.sender.deliver(subscription);
   }
 
   /**
    * Rejects the pending calls if the owner has been unresponsive for too long. A timer calls it; code that blocks the
    * event loop must call it directly.
    */
-  checkPulse(): void {
-    const { pulse, link } = this.deps;
-    if (this.trip === null || !pulse.isOverdue(this.trip.startTick)) return;
+  checkHeartbeat(): void {
+    const { heartbeat, link } = this.deps;
+    if (this.batch === null || !heartbeat.isOverdue(this.batch.startTick)) return;
     // Poll before failing, because the reply may have arrived while this thread was busy.
-    const { trip } = this;
+    const { batch } = this;
     link.channels.poll();
-    if (this.trip !== trip) return;
-    const error = pulse.timeoutError(this.deliveries.mayHaveRun);
-    const unsentError = pulse.timeoutError(false);
+    if (this.batch !== batch) return;
+    const error = heartbeat.timeoutError(this.sender.mayHaveRun);
+    const unsentError = heartbeat.timeoutError(false);
     this.deps.onTimeout(this, unsentError);
     if (this.receiver === null) this.failAll(error, unsentError);
     else this.end(error);
   }
 
-  private giveUp({ calls, steps }: Trip, error: unknown): void {
-    const isUnknown = this.deps.link.isClosed && this.deliveries.mayHaveRun && calls[0]?.request.repeat === 'once';
-    this.trip = null;
+  private giveUp({ calls, steps }: Batch, error: unknown): void {
+    const isUnknown = this.deps.link.isClosed && this.sender.mayHaveRun && calls[0]?.request.repeat === 'once';
+    this.batch = null;
     steps.return();
-    this.deliveries.disconnect();
+    this.sender.disconnect();
     const text = 'The server stopped during the call, which may have been executed';
     for (const call of calls)
       call.reject(isUnknown ? skeinError('SKEIN_OUTCOME_UNKNOWN', text, { cause: error }) : error);
@@ -259,8 +259,8 @@ export class OwnerConnection implements PooledConnection {
 
   /** Rejects the in-flight calls with `error`, and the calls that were not sent with `unsentError`. */
   private failAll(error: unknown, unsentError: unknown): void {
-    if (this.trip !== null) this.giveUp(this.trip, error);
-    this.deliveries.disconnect();
+    if (this.batch !== null) this.giveUp(this.batch, error);
+    this.sender.disconnect();
     while (!this.queue.isEmpty()) this.queue.shift()!.reject(unsentError);
     this.stopTimer();
     this.onIdle();
@@ -272,8 +272,8 @@ export class OwnerConnection implements PooledConnection {
   }
 }
 
-function goTogether(a: Call, b: Call): boolean {
-  return a.mayShareTrip && b.mayShareTrip && a.request.repeat === b.request.repeat && a.request.db === b.request.db;
+function canBatchTogether(a: Call, b: Call): boolean {
+  return a.isBatchable && b.isBatchable && a.request.repeat === b.request.repeat && a.request.db === b.request.db;
 }
 
 /**

@@ -79,7 +79,7 @@ export class SharedSettings {
     // Try the remaining settings in one CONFIG SET first, because settings such as maxmemory and maxmemory-policy
     // should take effect together.
     await this.apply(
-      others.filter(([name]) => whyFixed(name) === null),
+      others.filter(([name]) => immutableReason(name) === null),
       configSet,
     );
     for (const change of others.filter(([name, value]) => this.configured.get(name) !== value)) {
@@ -89,7 +89,7 @@ export class SharedSettings {
     // Pass on only values that have been in effect. An untested value, such as a different number of shards, could make
     // the next owner's startup fail.
     for (const [name, value] of wanted)
-      if (isRejoin || (whyFixed(name) === null && this.configured.get(name) === value)) this.named.set(name, value);
+      if (isRejoin || (immutableReason(name) === null && this.configured.get(name) === value)) this.named.set(name, value);
     return { warnings };
   }
 
@@ -103,7 +103,7 @@ export class SharedSettings {
   private async apply(changes: ExplicitSettings, configSet: ConfigSet): Promise<string | null> {
     if (changes.length === 0) return null;
     const reason =
-      changes.map(([name]) => whyFixed(name)).find((one) => one !== null) ??
+      changes.map(([name]) => immutableReason(name)).find((one) => one !== null) ??
       (await configSet(changes.flatMap(([name, value]) => [name, textOf(name, value)])));
     if (reason !== null) return reason;
     for (const [name, value] of changes) {
@@ -118,7 +118,7 @@ export class SharedSettings {
  * Returns the reason why CONFIG SET cannot change this setting, or null if it can. The name may be unknown if it comes
  * from a newer version.
  */
-function whyFixed(name: SettingName): string | null {
+function immutableReason(name: SettingName): string | null {
   const setting = settingByName(name);
   if (setting === undefined) return `the owner's version of skein-server does not support ${name}`;
   return setting.atStart === true ? `${name} cannot change at run time` : null;

@@ -3,7 +3,7 @@
  * memory.
  */
 import { type SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
-import type { LinkNews } from '../../storage/backlog/link-news.ts';
+import type { LinkNotifier } from '../../storage/backlog/link-notifier.ts';
 import { LinkState } from '../../storage/backlog/link-state.ts';
 import { LINK } from '../../storage/backlog/replication-memory.ts';
 import { type CodedError, skeinError } from '../errors.ts';
@@ -35,7 +35,7 @@ const LINK_NAMES: Readonly<Record<number, ReplicaStatus['link']>> = {
  */
 export class LinkView {
   readonly settings: SettingsStore;
-  readonly news: LinkNews;
+  readonly news: LinkNotifier;
   readonly timeoutMs: number;
   hasEnded = false;
   private readonly state: LinkState;
@@ -45,7 +45,7 @@ export class LinkView {
   constructor({ link, settings, timeoutMs }: ReplicaMemory, clock: SharedClock) {
     this.settings = new SettingsStore(settings);
     this.state = new LinkState(link);
-    this.news = this.state.news;
+    this.news = this.state.notifier;
     this.timeoutMs = timeoutMs;
     this.clock = clock;
   }

@@ -46,10 +46,10 @@ export async function connectToMaster(access: MasterAccess, first: string, db: n
     const { connection, position } = await connectTo(access, address, db);
     // Verify the replication ID, because the address that a replica reports for its master, such as 127.0.0.1, may
     // reach a different server from this host. A Raft follower reports no ID.
-    const isStranger = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
-    if (position.follows === null && !isStranger) return connection;
+    const isUnrelatedServer = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
+    if (position.follows === null && !isUnrelatedServer) return connection;
     connection.close();
-    if (isStranger) throw notMaster(`the server at its master's address ${address.replace(' ', ':')} has other data`);
+    if (isUnrelatedServer) throw notMaster(`the server at its master's address ${address.replace(' ', ':')} has other data`);
     address = position.follows!;
     followedId = position.id;
   }

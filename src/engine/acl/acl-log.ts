@@ -101,8 +101,8 @@ export class AclLog {
     const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
     underWordLock(this.words, LOCK, () => {
       const { words } = this;
-      const known = this.findAlike(refusal, texts, nowMs);
-      if (known < 0) this.open(refusal, texts, nowMs);
+      const known = this.findMatchingEntry(refusal, texts, nowMs);
+      if (known < 0) this.appendEntry(refusal, texts, nowMs);
       else this.makeNewest(known);
       const slot = this.order[words[ENTRIES] - 1];
       const { f64 } = this.slots;
@@ -114,7 +114,7 @@ export class AclLog {
   }
 
   /** Returns the index in `order` of a recent entry with the same reason, context, object and user, or -1. */
-  private findAlike(refusal: Refusal, texts: readonly string[], nowMs: number): number {
+  private findMatchingEntry(refusal: Refusal, texts: readonly string[], nowMs: number): number {
     const entries = this.words[ENTRIES];
     for (let i = entries - 1; i >= Math.max(0, entries - SEARCHED); i--) {
       const entry = this.read(this.order[i]);
@@ -136,7 +136,7 @@ export class AclLog {
    * Appends a new entry. If memory for another slot cannot be committed, the oldest entry is dropped and its slot
    * reused.
    */
-  private open(refusal: Refusal, texts: readonly string[], nowMs: number): void {
+  private appendEntry(refusal: Refusal, texts: readonly string[], nowMs: number): void {
     if (!this.slots.reach((this.order[this.words[ENTRIES]] + 1) * SLOT_BYTES)) this.trim(this.words[ENTRIES] - 1);
     const slot = this.order[this.words[ENTRIES]++];
     const { i32, f64 } = this.slots;

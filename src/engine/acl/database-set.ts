@@ -27,7 +27,7 @@ export class DatabaseSet {
    * Returns the set that results from applying a database rule, or null if the rule is of another kind. Throws
    * AclRuleError if the rule is invalid.
    */
-  after(lowerCaseRule: string): DatabaseSet | null {
+  withRule(lowerCaseRule: string): DatabaseSet | null {
     if (lowerCaseRule === 'alldbs') return new DatabaseSet(this.count);
     if (lowerCaseRule === 'resetdbs') return new DatabaseSet(this.count, []);
     if (!lowerCaseRule.startsWith(PREFIX)) return null;

@@ -149,7 +149,7 @@ export class Selector {
   /** Applies one rule of ACL SETUSER. If the rule is invalid, throws AclRuleError and changes nothing. */
   apply(rule: string): void {
     const word = rule.toLowerCase();
-    const databases = this.databases.after(word);
+    const databases = this.databases.withRule(word);
     if (databases !== null) this.databases = databases;
     else if (word === 'allkeys' || word === '~*') this.setKeys(true);
     else if (word === 'resetkeys') this.setKeys(false);

@@ -127,7 +127,7 @@ export class Users {
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, deps.memory.log, {
       apply: (kind, name, _body, at) => {
-        if (kind === RECORD.set) this.enter(name, at);
+        if (kind === RECORD.set) this.indexRecord(name, at);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
       },
@@ -224,7 +224,7 @@ export class Users {
   }
 
   /** Indexes a new user record whose body starts at log offset `at`, and updates the User object if one exists. */
-  private enter(name: string, at: number): void {
+  private indexRecord(name: string, at: number): void {
     const number = this.bytes.readInt32LE(at + BODY.number);
     this.heapBytes -= this.sizeOf(name);
     this.bodies.set(name, at);

@@ -9,7 +9,7 @@
  *   shards   maxmemory, the memory rules, and the container's memory limit
  */
 import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FIRST_RULE } from '../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -39,13 +39,13 @@ export const NEVER_FITS = 'OOM the value is too large for the memory limit';
  * Whether memory is available for data that the server derives from keys: immediately, after the evictions in progress,
  * or not at all.
  */
-export type Room = 'now' | 'soon' | 'none';
+export type MemoryAvailability = 'now' | 'soon' | 'none';
 
 /** The memory limits of the shards. `rule` is the index of a memory rule, or negative for keys that match no rule. */
 export interface ShardLimits {
   /** Returns the size in bytes of the largest value that fits under all applicable limits, or Infinity. */
   maxBytesOf(rule: number): number;
-  roomFor(rule: number): Room;
+  roomFor(rule: number): MemoryAvailability;
 }
 
 export const NO_SHARD_LIMITS: ShardLimits = { maxBytesOf: () => Number.POSITIVE_INFINITY, roomFor: () => 'now' };
@@ -66,7 +66,7 @@ class ReplyLimitError extends CommandError {
   }
 
   override writeTo(reply: ReplyWriter): void {
-    reply.cut(this.bytes);
+    reply.truncate(this.bytes);
   }
 }
 
@@ -101,9 +101,9 @@ export class Budget {
   private grantedBytes = GRANT_BYTES;
   private maxWork = FREE_WORK;
   /** `spend` checks the work limit and calls `watch` when `work` exceeds this threshold. */
-  private nextLook = WORK_PER_STEP;
+  private nextCheckAt = WORK_PER_STEP;
   /** The portion of `work` that was charged to separate budgets (`runWithOwnBudget`) and is exempt from `maxWork`. */
-  private workApart = 0;
+  private exemptWork = 0;
   private readBytes = 0;
   /**
    * The ids already passed to `allowFor` in this step. Most steps read a single value, so the first id is stored
@@ -128,12 +128,12 @@ export class Budget {
    */
   spend(work: number): void {
     this.work += work;
-    if (this.work > this.nextLook) this.look();
+    if (this.work > this.nextCheckAt) this.checkWorkLimit();
   }
 
-  private look(): void {
-    this.nextLook = this.work + WORK_PER_STEP;
-    if (this.kind !== 'record' && this.work - this.workApart > this.maxWork) throw new BudgetError(TOO_MUCH_WORK);
+  private checkWorkLimit(): void {
+    this.nextCheckAt = this.work + WORK_PER_STEP;
+    if (this.kind !== 'record' && this.work - this.exemptWork > this.maxWork) throw new BudgetError(TOO_MUCH_WORK);
     this.watch?.();
   }
 
@@ -165,8 +165,8 @@ export class Budget {
    * must not depend on which command happens to trigger the work. The work still counts towards the length of this
    * step. Throws BudgetError without calling `run` if the step has already done more than FREE_WORK of such work.
    */
-  apart<Result>(run: (budget: Budget) => Result): Result {
-    if (this.kind !== 'record' && this.workApart > FREE_WORK) throw new BudgetError(TOO_MUCH_WORK);
+  runWithOwnBudget<Result>(run: (budget: Budget) => Result): Result {
+    if (this.kind !== 'record' && this.exemptWork > FREE_WORK) throw new BudgetError(TOO_MUCH_WORK);
     const budget = new Budget('onePiece', this.limits);
     // Disable the system memory check: a temporary shortage must not affect a persistent result either.
     budget.grantedBytes = Number.POSITIVE_INFINITY;
@@ -174,15 +174,15 @@ export class Budget {
       return run(budget);
     } finally {
       this.work += budget.work;
-      this.workApart += budget.work;
+      this.exemptWork += budget.work;
     }
   }
 
   /** Resets the work accounting. The code that runs the steps calls this after each step. */
   endStep(): void {
-    this.work = this.workApart = this.readBytes = 0;
+    this.work = this.exemptWork = this.readBytes = 0;
     this.maxWork = FREE_WORK;
-    this.nextLook = WORK_PER_STEP;
+    this.nextCheckAt = WORK_PER_STEP;
     this.firstId = Number.NaN;
     this.otherIds = null;
   }
@@ -203,7 +203,7 @@ export class Budget {
       if (isGreedy || usedBytes > steppedHeap.maxBytes) throw new BudgetError(TOO_MUCH_HEAP);
     }
     if (ownBytes > this.grantedBytes) {
-      if (!hasRoomForBuffers(bytes + GRANT_BYTES)) throw new BudgetError(ERR.NO_BUFFER);
+      if (!canAllocateBuffers(bytes + GRANT_BYTES)) throw new BudgetError(ERR.NO_BUFFER);
       this.grantedBytes = ownBytes + GRANT_BYTES;
     }
     this.release(-bytes);
@@ -249,7 +249,7 @@ export class Budget {
    * Returns whether memory is available for data derived from the keys of memory rule `rule` (negative for keys that
    * match no rule).
    */
-  roomFor(rule: number): Room {
+  roomFor(rule: number): MemoryAvailability {
     return this.limits.roomFor(rule);
   }
 }

@@ -11,10 +11,10 @@
  * (rule "closed records").
  */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import { type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
@@ -181,7 +181,7 @@ export class CommandContext implements RecordingOperation {
    * Set during a step that runs under a shared latch. Returns true if another thread is waiting to acquire that latch
    * exclusively.
    */
-  isLatchSought: (() => boolean) | null = null;
+  isLatchContended: (() => boolean) | null = null;
   /** The process-wide shared state, indexed by PROCESS. Null only in tests. */
   process: Int32Array | null = null;
   /**
@@ -642,7 +642,7 @@ export class CommandContext implements RecordingOperation {
     if (this.placement?.follows(ks.shard) || this.placement?.isLoading(ks.shard)) return;
     const { kBuf, kStart, kEnd } = ks;
     ks.key(h);
-    this.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.new);
+    this.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.new);
     ks.kBuf = kBuf;
     ks.kStart = kStart;
     ks.kEnd = kEnd;

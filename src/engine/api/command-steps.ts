@@ -14,14 +14,14 @@ export const NO_LATCH = -1;
  * steps have not run yet, so this runs them to completion first.
  */
 export function resultOfSteps<Result>(ctx: CommandContext, begin: () => Steps<Result>): Result {
-  return ctx.stepsResult === undefined ? inOnePiece(ctx, begin()) : (ctx.stepsResult as Result);
+  return ctx.stepsResult === undefined ? runToCompletion(ctx, begin()) : (ctx.stepsResult as Result);
 }
 
 /**
  * Runs all steps without yielding to other commands, and returns their result. The caller must hold all latches that
  * the steps need.
  */
-export function inOnePiece<Result>({ budget }: CommandContext, steps: Steps<Result>): Result {
+export function runToCompletion<Result>({ budget }: CommandContext, steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -65,7 +65,7 @@ export class LargeValues {
   /** Works like `reply` for source[start, end) in the long block `handle`. */
   replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
     const bytes = this.pinnedBytes + end - start;
-    if (reply.isCut || reply.pos + bytes > reply.max) return reply.cut(bytes);
+    if (reply.isTruncated || reply.pos + bytes > reply.max) return reply.truncate(bytes);
     this.pinnedBytes = bytes;
     arena.pin(handle);
     const i = this.outCount++;
@@ -141,7 +141,7 @@ export class LargeValues {
   /**
    * Detaches and returns the private blocks of a command that is being parked. The caller stores them with the command.
    */
-  leave(): PrivateBlocks | null {
+  detachPrivates(): PrivateBlocks | null {
     const { privates } = this;
     this.privates = null;
     this.active = false;
@@ -149,7 +149,7 @@ export class LargeValues {
   }
 
   /** Reattaches the private blocks that `detachPrivates` returned, when the command is retried. */
-  use(privates: PrivateBlocks | null): void {
+  attachPrivates(privates: PrivateBlocks | null): void {
     this.privates = privates;
     this.active = privates !== null;
   }

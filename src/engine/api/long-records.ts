@@ -2,7 +2,7 @@
  * Reserves memory for records that are much longer than their command, such as the result of BITOP. The executor
  * reserves only enough for the command's arguments (rule "nothing fails under a latch").
  */
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
@@ -53,7 +53,7 @@ function reserve(ctx: CommandContext, ks: Keyspace, bytes: number, ownCopies: nu
   // The replication stream and the durability filter each make their own copy of a record.
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);
   const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + MIN_LONG_BYTES;
-  if (!hasRoomForBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);
+  if (!canAllocateBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);
   else if (records.hasCapacity(ks.shard, allBytes, ctx.isBatch)) return true;
   else reply.error(records.isFull(ks.shard) ? ERR.JOURNAL_FULL : ERR.OOM);
   return false;

@@ -3,7 +3,7 @@
  * a key.
  */
 
-import { LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import { LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 
@@ -23,6 +23,6 @@ export function replacedType(ks: Keyspace, old: number): number {
  */
 export function signalOverwrite(ctx: CommandContext, arg: number, oldType: number, type: number, db = ctx.db): void {
   if (!ctx.settings.signalsOverwrites || oldType === NO_TYPE) return;
-  ctx.signalModified(arg, LIFE_EVENT.overwritten, 0, db);
-  if (type !== oldType) ctx.signalModified(arg, LIFE_EVENT.type_changed, 0, db);
+  ctx.signalModified(arg, LIFECYCLE_EVENT.overwritten, 0, db);
+  if (type !== oldType) ctx.signalModified(arg, LIFECYCLE_EVENT.type_changed, 0, db);
 }

@@ -9,7 +9,7 @@ import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { HoldWidth } from './hold-width.ts';
+import { BatchWidth } from './batch-width.ts';
 import { LatchAssertions } from './latch-assertions.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
@@ -37,7 +37,7 @@ export interface CommandLatchDeps {
 export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
-  readonly holdWidth: HoldWidth;
+  readonly batchWidth: BatchWidth;
   readonly assertions: LatchAssertions;
   /**
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
@@ -57,7 +57,7 @@ export class CommandLatches {
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
     this.assertions = new LatchAssertions(deps.latches, deps.fail);
-    this.holdWidth = new HoldWidth(deps.latches.length);
+    this.batchWidth = new BatchWidth(deps.latches.length);
     this.wanted = deps.latches.slice();
   }
 
@@ -74,7 +74,7 @@ export class CommandLatches {
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
-    this.countHold();
+    this.countAcquisition();
     return true;
   }
 
@@ -90,7 +90,7 @@ export class CommandLatches {
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
-    this.countHold();
+    this.countAcquisition();
     return true;
   }
 
@@ -99,7 +99,7 @@ export class CommandLatches {
     counters[COUNTER.latchCollisions]++;
     latch.lostRaces = 0;
     const isAcquired = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false);
-    if (latch.lostRaces > 0) this.holdWidth.decrease();
+    if (latch.lostRaces > 0) this.batchWidth.decrease();
     if (isAcquired) return true;
     this.wasBusy = true;
     counters[COUNTER.latchWaits]++;
@@ -123,11 +123,11 @@ export class CommandLatches {
     this.wasBusy = !enqueueAll(wanted, ctx.heldCount, this.doorbell);
     if (this.wasBusy) return false;
     if (priority) this.leavePriority();
-    this.countHold();
+    this.countAcquisition();
     return true;
   }
 
-  private countHold(): void {
+  private countAcquisition(): void {
     this.wasBusy = false;
     // A script without keys and a transaction without data commands take no latch.
     if (this.ctx.heldCount > 0) this.ctx.counters[LATCH_HOLDS]++;

@@ -53,12 +53,12 @@ import {
   type GateFacts,
   isPaused,
   refuseByFlags,
-  refuseByForm,
+  validateRequest,
   refuseByState,
   refuseToStreamReader,
   refuseToSubscriber,
-  skipsFormChecks,
-  whileSlotWaits,
+  skipsValidation,
+  withoutRoleBits,
 } from './gate.ts';
 import type { Evictor } from './memory/evictor.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
@@ -82,7 +82,7 @@ const QUEUE_FULL = 'OOM not enough memory to queue another command in this trans
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a pipeline batch starts only if at least this many bytes are still available. */
-const HOLD_BYTES = 64 * 1024;
+const BATCH_HEADROOM_BYTES = 64 * 1024;
 
 export interface DispatcherDeps {
   server: ServerContext;
@@ -214,18 +214,18 @@ export class Dispatcher {
     const start = reply.pos;
     const bits = this.facts.stateBits();
     if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
-    let isHeld = false;
+    let waitsForPlacement = false;
     if (this.placement !== null) {
       const verdict = this.placement.arrive(session, command, args, bits);
       if (verdict === REDIRECT) return this.redirect(session, command!, args, start);
-      if (verdict === BUSY || verdict === CONFIRM) isHeld = true;
+      if (verdict === BUSY || verdict === CONFIRM) waitsForPlacement = true;
       else if (verdict !== RUN) return verdict;
     }
-    if (command === null || !skipsFormChecks(session, command, args)) {
-      const refusal = refuseByForm(session, command, args);
+    if (command === null || !skipsValidation(session, command, args)) {
+      const refusal = validateRequest(session, command, args);
       if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
       if (session.multi !== null) {
-        const outcome = this.inMulti(session, command, args, bits, isHeld);
+        const outcome = this.inMulti(session, command, args, bits, waitsForPlacement);
         if (outcome !== RUN) return outcome;
       }
       this.executor.ctx.session = session;
@@ -239,7 +239,7 @@ export class Dispatcher {
       const verdict = this.placement?.admit(session, command, args, bits) ?? RUN;
       if (verdict !== RUN) return verdict;
       this.evictor.ensureCapacityFor(command, args, session.db);
-      const refusal = refuseByState(command, this.facts, isHeld ? whileSlotWaits(bits) : bits);
+      const refusal = refuseByState(command, this.facts, waitsForPlacement ? withoutRoleBits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
         this.paused.add(session, args, bits);
@@ -253,7 +253,7 @@ export class Dispatcher {
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     }
     const began = this.calls.beginCall(session, command, args);
-    if (isHeld) return this.parkForPlacement(session, command, args);
+    if (waitsForPlacement) return this.parkForPlacement(session, command, args);
     if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
     if (command.session !== null) {
       if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
@@ -294,7 +294,7 @@ export class Dispatcher {
    * cannot learn the addresses of the nodes.
    */
   private redirect(session: Session, command: Command, args: Args, start: number): DispatchResult {
-    const refusal = refuseByForm(session, command, args);
+    const refusal = validateRequest(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     session.lastCommand = command.id;
     return this.replies.redirect(session, command, this.placement!.error, start);
@@ -316,8 +316,8 @@ export class Dispatcher {
   }
 
   /** See PipelineHost. */
-  admitsHold(): boolean {
-    return this.calls.allowsBatches && this.evictor.hasCapacity(HOLD_BYTES);
+  admitsPipelineBatch(): boolean {
+    return this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES);
   }
 
   /** Counts `commands` single-shard commands on `shard`, for INFO and for assigning connections to workers. */
@@ -398,7 +398,7 @@ export class Dispatcher {
     command: Command,
     args: Args,
     bits: number,
-    isHeld: boolean,
+    waitsForPlacement: boolean,
   ): DispatchResult | typeof RUN {
     const transaction = session.multi!;
     const start = this.reply.pos;
@@ -413,14 +413,14 @@ export class Dispatcher {
     // During a shutdown, only EXEC is rejected and queuing continues, because another node may still run the
     // transaction.
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
-    if (isHeld) state = whileSlotWaits(state);
+    if (waitsForPlacement) state = withoutRoleBits(state);
     const refusal = refuseByFlags(flags, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     if (isPaused(flags, bits)) {
       this.paused.add(session, args, bits);
       return PARKED;
     }
-    if (command.runsTransaction) return this.exec(session, command, args, bits, isHeld);
+    if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForPlacement);
     if (duringMulti === 'runs' || duringMulti === 'ends') return RUN;
     session.lastCommand = command.id;
     if (duringMulti === 'refused') {
@@ -448,10 +448,10 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): DispatchResult {
+  private exec(session: Session, command: Command, args: Args, bits: number, waitsForPlacement: boolean): DispatchResult {
     const start = this.reply.pos;
     const began = this.calls.beginCall(session, command, args);
-    if (isHeld) return this.parkForPlacement(session, command, args);
+    if (waitsForPlacement) return this.parkForPlacement(session, command, args);
     this.pushes.reads.begin(session, session.tracks);
     if (this.transactions.run(session, command, bits, FIRST_ATTEMPT) !== DONE) return this.wait(session, command, args);
     this.countLastUse(session);

@@ -62,7 +62,7 @@ const MIN_REFUSED_BYTES = MIN_REFUSED_VALUE_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
-const OBSTACLES = INTEREST.settling | INTEREST.locks;
+const SETTLING_OR_KEY_LOCKS = INTEREST.settling | INTEREST.locks;
 const STATE_WORD = PROCESS.state;
 const STORED_STATE_BITS = PROCESS_BITS;
 const VERSIONING = PROCESS.versioning;
@@ -222,10 +222,10 @@ export class Executor {
     const now = this.enterShards();
     if (this.isAhead && this.waitsForTime(command.isWrite, now)) return BUSY;
     this.ctx.begin(args, reply, db, now, noTouch);
-    if (!this.hasObstacles) return DONE;
+    if (!this.hasSettlingOrKeyLocks) return DONE;
     // Blocked clients must be served first (rule "serve before release").
     if ((this.ctx.listening & SETTLING) !== 0) return GATE;
-    return this.locks.stopCommand(command, args) ? BUSY : DONE;
+    return this.locks.blocksCommand(command, args) ? BUSY : DONE;
   }
 
   /**
@@ -279,7 +279,7 @@ export class Executor {
   /** Works like `touch` for all shards of a command. */
   private touchHeld(command: Command, args: Args): void {
     const { ctx } = this;
-    if (ctx.rules !== null) this.touchRuled(command, args);
+    if (ctx.rules !== null) this.touchByDurabilityRule(command, args);
     else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
   }
 
@@ -368,7 +368,7 @@ export class Executor {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
-    if (frame >= MIN_REFUSED_BYTES && deniable && this.neverFits(command, args, frame)) return this.refuse(NEVER_FITS);
+    if (frame >= MIN_REFUSED_BYTES && deniable && this.isLargerThanMemoryLimit(command, args, frame)) return this.refuse(NEVER_FITS);
     const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;
@@ -399,7 +399,7 @@ export class Executor {
    * Returns true if a client's arguments exceed maxmemory, or an argument exceeds the memory rule of the preceding key.
    * Storing such a value would evict all other keys, and then the new key itself.
    */
-  private neverFits(command: Command, args: Args, frameBytes: number): boolean {
+  private isLargerThanMemoryLimit(command: Command, args: Args, frameBytes: number): boolean {
     const { ctx, router } = this;
     const { memoryRules, shardLimits } = ctx;
     if (ctx.isRecord || command.spec.keys.length === 0) return false;
@@ -483,7 +483,7 @@ export class Executor {
    * Like `touch`, but each key's durability rule decides whether the reply waits for an fsync
    * (rule "durable before visible", rule "durability by key").
    */
-  touchRuled(command: Command, args: Args): void {
+  touchByDurabilityRule(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
     for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
     const keys = router.keysOf(command, args);
@@ -607,8 +607,8 @@ export class Executor {
   }
 
   /** True if a held shard has unserved blocked clients or locked keys, which can delay commands. Set by `ctx.begin`. */
-  get hasObstacles(): boolean {
-    return (this.ctx.listening & OBSTACLES) !== 0;
+  get hasSettlingOrKeyLocks(): boolean {
+    return (this.ctx.listening & SETTLING_OR_KEY_LOCKS) !== 0;
   }
 
   /**
@@ -621,7 +621,7 @@ export class Executor {
   }
 
   /** Releases the latches so that a held shard's blocked clients are served first (rule "serve before release"). */
-  giveWay(): ExecutionResult {
+  yieldToBlockedClients(): ExecutionResult {
     this.latching.release();
     return GATE;
   }
@@ -674,7 +674,7 @@ export class Executor {
     try {
       this.large.finish(reply);
     } catch (error) {
-      if (hasChanged) reply.cut(1);
+      if (hasChanged) reply.truncate(1);
       else this.answerFailure(error, reply, start, command);
     }
   }

@@ -12,7 +12,7 @@ import type { Args } from '../../resp/args.ts';
 import { BUSY_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import { busyError, ERR } from '../api/errors.ts';
-import { isHttpRequest, turnAway } from '../api/session/http-request.ts';
+import { isHttpRequest, closeAsAttack } from '../api/session/http-request.ts';
 import { protectedRefusal } from '../api/session/local-client.ts';
 import { mayRun } from '../api/session/permission.ts';
 import type { Placement } from '../api/session/placement.ts';
@@ -66,7 +66,7 @@ export interface GateFacts extends ThreadFacts {
 }
 
 /** The fast path of `validateRequest`: returns true if none of its checks can fail and the client is not in MULTI. */
-export function skipsFormChecks(session: Session, command: Command, args: Args): boolean {
+export function skipsValidation(session: Session, command: Command, args: Args): boolean {
   return (
     command.isPlain &&
     session.authenticated &&
@@ -94,9 +94,9 @@ export function isWellFormed(session: Session, command: CommandInfo, args: Args)
  * Runs the checks that depend only on the command and the connection, such as arity, authentication and ACL
  * permissions. Returns the error reply, or null if the command passes.
  */
-export function refuseByForm(session: Session, command: CommandInfo | null, args: Args): string | null {
+export function validateRequest(session: Session, command: CommandInfo | null, args: Args): string | null {
   if (command === null) {
-    if (isHttpRequest(args)) turnAway(session);
+    if (isHttpRequest(args)) closeAsAttack(session);
     return unknownCommandError(args);
   }
   if (command.isContainer && args.count >= 2 && command.arityFits(args.count)) return unknownSubcommandError(args);
@@ -145,7 +145,7 @@ export function refuseToStreamReader(command: CommandInfo): string | null {
  * Clears the read-only and stale bits for a request that is waiting for its slot. A replica that has won slots in a
  * failover delays requests for them until it has become their master, instead of rejecting the requests.
  */
-export function whileSlotWaits(bits: number): number {
+export function withoutRoleBits(bits: number): number {
   return bits & ~(STATE.readOnly | STATE.stale);
 }
 
@@ -155,7 +155,7 @@ export function whileSlotWaits(bits: number): number {
 export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number): string | null {
   // Reject even data commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are
   // being replayed.
-  if (refusesFor(STATE.loading, bits) && command.hasDataHandler) return LOADING;
+  if (rejectsDuringLoad(STATE.loading, bits) && command.hasDataHandler) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;
@@ -185,14 +185,14 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   if ((bits & STATE.fewReplicas) !== 0 && (flagBits & FLAG.write) !== 0) return FEW_REPLICAS;
   const staleRefusal = refuseStale(flagBits, bits);
   if (staleRefusal !== null) return staleRefusal;
-  if (refusesFor(STATE.loading, bits) && (flagBits & FLAG.loading) === 0) return LOADING;
-  if (refusesFor(STATE.asyncLoading, bits) && (flagBits & FLAG.no_async_loading) !== 0) return LOADING;
+  if (rejectsDuringLoad(STATE.loading, bits) && (flagBits & FLAG.loading) === 0) return LOADING;
+  if (rejectsDuringLoad(STATE.asyncLoading, bits) && (flagBits & FLAG.no_async_loading) !== 0) return LOADING;
   if ((bits & STATE.shuttingDown) !== 0 && (flagBits & FLAG.write) !== 0) return SHUTTING_DOWN;
   return null;
 }
 
 /** Returns true if `loadingBit` is set and commands get a LOADING error instead of waiting for the load to finish. */
-function refusesFor(loadingBit: number, bits: number): boolean {
+function rejectsDuringLoad(loadingBit: number, bits: number): boolean {
   return (bits & loadingBit) !== 0 && !waitsForLoad(bits);
 }
 

@@ -3,7 +3,7 @@
  * latches of the operation, after its effects are published, and never blocks.
  */
 
-import { HASH_EVENT, type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import { HASH_EVENT, type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
@@ -88,7 +88,7 @@ export class ModificationNotifier implements ChangeListeners {
     }
     if (this.flushed) {
       this.flushed = false;
-      this.pushes.changes.tellAll();
+      this.pushes.changes.invalidateAll();
     }
     modified.clear();
     this.readyKeys.serve(ctx);
@@ -97,7 +97,7 @@ export class ModificationNotifier implements ChangeListeners {
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void {
     const { args } = ctx;
     const start = args.starts[arg];
-    this.pushes.changes.changed(ks.shard, ctx.db, LIFE_EVENT.keymiss, 0, args.buf, start, args.ends[arg], -1);
+    this.pushes.changes.changed(ks.shard, ctx.db, LIFECYCLE_EVENT.keymiss, 0, args.buf, start, args.ends[arg], -1);
   }
 
   private watchesIn(ctx: CommandContext, shard: number): boolean {
@@ -107,7 +107,7 @@ export class ModificationNotifier implements ChangeListeners {
 
 /** Returns true for expiry and eviction events, which no client requested even if a client's command triggered them. */
 function isByServer(event: KeyEvent | null): boolean {
-  return event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted || event === HASH_EVENT.hexpired;
+  return event === LIFECYCLE_EVENT.expired || event === LIFECYCLE_EVENT.evicted || event === HASH_EVENT.hexpired;
 }
 
 /** Signals a placeholder key, so that `touched` is called and serves the blocked clients. */

@@ -19,8 +19,8 @@ import type { CommandContext } from '../api/command-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
 import { admitsToBatch, fitsBatch, type GateFacts, sessionAllowsBatch } from './gate.ts';
-import { Hold, type HoldDeps } from './hold.ts';
-import type { HoldWidth } from './hold-width.ts';
+import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
+import type { BatchWidth } from './batch-width.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
@@ -39,29 +39,29 @@ export interface PipelineHost {
   /** Returns true if another worker runs the commands of this shard. */
   isForwarded(shard: number): boolean;
   /** Returns true if a pipeline batch may start: no client uses MONITOR and no memory limit is near. May evict keys. */
-  admitsHold(): boolean;
+  admitsPipelineBatch(): boolean;
 }
 
-export interface PipelineBatchDeps extends HoldDeps {
+export interface PipelineBatchDeps extends PipelineBatchRunnerDeps {
   facts: GateFacts;
   host: PipelineHost;
 }
 
 /** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
 export class PipelineBatch {
-  readonly hold: Hold;
+  readonly runner: PipelineBatchRunner;
   private readonly ctx: CommandContext;
   private readonly facts: GateFacts;
-  private readonly width: HoldWidth;
+  private readonly width: BatchWidth;
   private readonly host: PipelineHost;
   /** The number of commands that use each shard. All are 0 between calls. */
   private readonly uses: Int32Array;
 
   constructor(deps: PipelineBatchDeps) {
-    this.hold = new Hold(deps);
+    this.runner = new PipelineBatchRunner(deps);
     this.ctx = deps.executor.ctx;
     this.facts = deps.facts;
-    this.width = deps.executor.latching.holdWidth;
+    this.width = deps.executor.latching.batchWidth;
     this.host = deps.host;
     this.uses = new Int32Array(this.ctx.shards);
   }
@@ -74,13 +74,13 @@ export class PipelineBatch {
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
     const { host } = this;
     const { commands, args } = pipeline;
-    if (pipeline.isHoldRefused || !fitsBatch(commands[from + 1], args[from + 1], MAX_BYTES)) return 0;
+    if (pipeline.hasBatchFailed || !fitsBatch(commands[from + 1], args[from + 1], MAX_BYTES)) return 0;
     const bits = this.facts.stateBits();
     if (!this.admits(session, bits)) return 0;
     let end = this.qualifiedEnd(session, pipeline, from, bits);
     for (let i = from; host.ringMode && i < end; i++) if (host.isForwarded(args[i].keyShard)) end = i;
-    const next = this.runHolds(session, pipeline, from, end, stopAt, bits);
-    pipeline.isHoldRefused = next === from && end > from;
+    const next = this.runBatches(session, pipeline, from, end, stopAt, bits);
+    pipeline.hasBatchFailed = next === from && end > from;
     this.countUses(session, pipeline, from, next);
     return next - from;
   }
@@ -97,7 +97,7 @@ export class PipelineBatch {
    * Runs the commands in the range [from, qualified), which qualify in the server state `bits`, as one or more batches.
    * Returns the index of the first command that did not run. See PipelineBatchRunner.run.
    */
-  private runHolds(
+  private runBatches(
     session: Session,
     pipeline: PipelineReader,
     from: number,
@@ -105,21 +105,21 @@ export class PipelineBatch {
     stopAt: number,
     bits: number,
   ): number {
-    const { hold, host } = this;
+    const { runner, host } = this;
     const { commands, args } = pipeline;
     let mayShare = !this.ctx.settings.signalsMisses;
     let next = from;
-    while (next < qualified && host.admitsHold()) {
+    while (next < qualified && host.admitsPipelineBatch()) {
       const first = next;
       let reads = first;
       while (reads < qualified && commands[reads]!.readsOnlyKeys) reads++;
       const isShared = mayShare && (reads === qualified || reads - first >= MIN_SHARED_READS);
-      const end = hold.collect(pipeline, first, isShared ? reads : qualified, isShared, this.width.next());
-      if (!hold.begin(session, args[first], isShared, reads < end, bits)) break;
-      next = hold.run(session, pipeline, first, end, stopAt);
-      hold.end(session, pipeline, first, next);
-      if (hold.needsExclusive) mayShare = false;
-      else if (!hold.continues) break;
+      const end = runner.collect(pipeline, first, isShared ? reads : qualified, isShared, this.width.next());
+      if (!runner.begin(session, args[first], isShared, reads < end, bits)) break;
+      next = runner.run(session, pipeline, first, end, stopAt);
+      runner.end(session, pipeline, first, next);
+      if (runner.needsExclusive) mayShare = false;
+      else if (!runner.continues) break;
     }
     return next;
   }

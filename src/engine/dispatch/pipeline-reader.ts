@@ -45,7 +45,7 @@ export class PipelineReader {
   readonly ends: Int32Array;
   count = 0;
   /** True once a pipeline batch of these commands has failed to start. The remaining commands then run individually. */
-  isHoldRefused = false;
+  hasBatchFailed = false;
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
@@ -91,7 +91,7 @@ export class PipelineReader {
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
     this.count = 1;
-    this.isHoldRefused = false;
+    this.hasBatchFailed = false;
     if (expected >= this.expectedCount || !reader.authenticated || !this.takeExpected(expected, buf, pos)) {
       args[0].located = 0;
       ends[0] = reader.read(buf, pos, end, args[0]);

@@ -116,13 +116,13 @@ export class RecordApplier {
    * whole build. Calls `shouldContinue` after each step. Returns DONE, BUSY (this thread will be woken), or GATE if
    * `shouldContinue` returned false.
    */
-  buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
+  buildAhead(build: PayloadBuild, priority: boolean, shouldContinue: () => boolean): ExecutionResult {
     const { executor } = this;
     for (; !build.isDone; priority = false) {
       executor.ctx.held[0] = build.ks.shard;
       executor.ctx.heldCount = 1;
       if (continueBuild(executor, build, priority) === BUSY) return BUSY;
-      if (!mayGoOn()) return GATE;
+      if (!shouldContinue()) return GATE;
     }
     return DONE;
   }

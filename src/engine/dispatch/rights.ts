@@ -28,12 +28,12 @@ const CHANGED =
   'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. ' +
   'This command is no longer allowed for the following reason: ';
 
-type Wording = (user: User, command: CommandInfo, denial: number) => string;
+type ErrorFormatter = (user: User, command: CommandInfo, denial: number) => string;
 
-const NO_PERMISSION: Wording = (user, command, denial) => `NOPERM ${denialText(user, command, denial, null)}`;
-const IN_SCRIPT: Wording = (user, command, denial) =>
+const NO_PERMISSION: ErrorFormatter = (user, command, denial) => `NOPERM ${denialText(user, command, denial, null)}`;
+const IN_SCRIPT: ErrorFormatter = (user, command, denial) =>
   `ERR ACL failure in script: ${denialText(user, command, denial, null)}`;
-const IN_EXEC: Wording = (_user, _command, denial) => CHANGED + CHANGED_REASONS[deniedPart(denial)];
+const IN_EXEC: ErrorFormatter = (_user, _command, denial) => CHANGED + CHANGED_REASONS[deniedPart(denial)];
 
 /** Returns the error for a command that the client's user may not run, or null. */
 export function refuseByRights(session: Session, command: CommandInfo, args: Args): string | null {
@@ -69,7 +69,7 @@ function refuse(
   command: CommandInfo,
   args: Args,
   db: number,
-  wording: Wording,
+  formatError: ErrorFormatter,
   user = session.user,
 ): string | null {
   const denial = findDenial(user, command, args, db);
@@ -77,9 +77,9 @@ function refuse(
   const ownError = unnamedKeysError(command, args, denial);
   if (ownError !== null) return ownError;
   // ACL LOG shows the command that the client has sent. Within a script or a transaction, that is EVAL or EXEC.
-  if (wording === NO_PERMISSION) session.lastCommand = command.id;
-  record(session, command, args, denial, wording === IN_SCRIPT);
-  return wording(user, command, denial);
+  if (formatError === NO_PERMISSION) session.lastCommand = command.id;
+  record(session, command, args, denial, formatError === IN_SCRIPT);
+  return formatError(user, command, denial);
 }
 
 /**

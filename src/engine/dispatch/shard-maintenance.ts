@@ -52,7 +52,7 @@ export class ShardMaintenance {
   /**
    * True if the last tick left a latch closed to shared readers (`Latch.isClosed`). The next tick should then run soon.
    */
-  isKeptOut = false;
+  hasClosedLatch = false;
   private readonly deps: ShardMaintenanceDeps;
   /** The shard that this tick begins with. */
   private first = 0;
@@ -69,7 +69,7 @@ export class ShardMaintenance {
     const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
     const beganMs = uptimeMs();
     let more = false;
-    this.isKeptOut = false;
+    this.hasClosedLatch = false;
     // Rotate the starting shard, because a single shard can use up the time budget of a tick.
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
@@ -81,7 +81,7 @@ export class ShardMaintenance {
       let again = true;
       while (again && uptimeMs() < endMs) again = this.slice(shard, nowMs);
       more = more || again;
-      this.isKeptOut ||= latches[shard].isClosed;
+      this.hasClosedLatch ||= latches[shard].isClosed;
     }
     return more;
   }

@@ -1,6 +1,6 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
@@ -83,7 +83,7 @@ export class ShardRouter {
   route(command: CommandInfo, args: Args, db: number): number {
     if (!command.oneKey) return this.routeMany(command, args, db);
     const shard = this.locate(args, command.firstKey);
-    return shard < 0 ? shard : this.hold(shard);
+    return shard < 0 ? shard : this.selectShard(shard);
   }
 
   /**
@@ -93,10 +93,10 @@ export class ShardRouter {
   routeReplay(command: CommandInfo, args: Args, db: number, own: number): number {
     if (command.reach === REACH.keys) return this.route(command, args, db);
     if (command.reach === REACH.chosen) this.routeKeys(command, args, db);
-    return this.hold(own);
+    return this.selectShard(own);
   }
 
-  private hold(shard: number): number {
+  private selectShard(shard: number): number {
     const { ctx } = this;
     ctx.held[0] = shard;
     ctx.heldCount = 1;
@@ -104,11 +104,11 @@ export class ShardRouter {
   }
 
   private routeMany(command: CommandInfo, args: Args, db: number): number {
-    if (command.reach === REACH.all) return this.holdAll();
+    if (command.reach === REACH.all) return this.selectAllShards();
     if (command.reach === REACH.chosen) {
       const shard = command.spec.shardChoice!(args, this.ctx.spaces, db, this.shardOfSlot);
-      if (shard === SHARD_CHOICE.all) return this.holdAllWithKeys(command, args, db);
-      if (shard !== SHARD_CHOICE.keys) return this.hold(shard);
+      if (shard === SHARD_CHOICE.all) return this.selectAllShardsWithKeys(command, args, db);
+      if (shard !== SHARD_CHOICE.keys) return this.selectShard(shard);
     }
     return this.routeKeys(command, args, db);
   }
@@ -117,7 +117,7 @@ export class ShardRouter {
     const { ctx, needed } = this;
     const keys = this.keysOf(command, args);
     // The arguments are invalid. Any shard will do, because the handler replies with an error before it looks up a key.
-    if (keys < 0) return this.hold(0);
+    if (keys < 0) return this.selectShard(0);
     needed.clear();
     for (let i = 0; i < keys; i++) {
       const arg = this.keyArgs[i];
@@ -128,19 +128,19 @@ export class ShardRouter {
     }
     if (keys > 1) this.prefetcher.run();
     ctx.heldCount = needed.writeTo(ctx.held);
-    if (ctx.heldCount === 0) return this.hold(0);
+    if (ctx.heldCount === 0) return this.selectShard(0);
     return ctx.heldCount === 1 ? ctx.held[0] : SEVERAL_SHARDS;
   }
 
   /** Selects all shards, and also computes the hash and shard of each key. */
-  private holdAllWithKeys(command: CommandInfo, args: Args, db: number): number {
+  private selectAllShardsWithKeys(command: CommandInfo, args: Args, db: number): number {
     const shard = this.routeKeys(command, args, db);
     // The patterns of SORT can name keys of any region.
     if (this.ctx.hasRegions && command.spec.keys.length > 0) return CROSS_REGION;
-    return shard === KEY_TOO_LONG ? shard : this.holdAll();
+    return shard === KEY_TOO_LONG ? shard : this.selectAllShards();
   }
 
-  private holdAll(): number {
+  private selectAllShards(): number {
     const { ctx } = this;
     ctx.heldCount = 0;
     for (let shard = 0; shard < this.shards; shard++) if (ctx.mayUse(shard)) ctx.held[ctx.heldCount++] = shard;

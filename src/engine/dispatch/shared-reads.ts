@@ -54,7 +54,7 @@ export class SharedReads {
     }
     ctx.begin(args, reply, db, nowMs, noTouch);
     ctx.writes = false;
-    return nowMs <= clockMs + executor.time.toleranceMs && !executor.hasObstacles;
+    return nowMs <= clockMs + executor.time.toleranceMs && !executor.hasSettlingOrKeyLocks;
   }
 
   /** Like Executor.runCommand. Returns false and discards the reply if the command needs exclusive latches. */

@@ -76,7 +76,7 @@ export class ChangePushes {
   }
 
   /** Invalidates all keys in all client caches. */
-  tellAll(): void {
+  invalidateAll(): void {
     if (this.anyTracking) this.log.append(EVENT.invalidateAll, ALL_SHARDS, 0, -1, NOTHING, 0, 0);
   }
 }

@@ -23,7 +23,7 @@
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 
 /**
  * A reader's memory need as a multiple of the record size: one copy from the log, plus an encoding buffer of up to
@@ -321,7 +321,7 @@ export class EventLog {
   // ---- reading
 
   /** Returns true if there are new records for this worker. */
-  hasNews(): boolean {
+  hasNewRecords(): boolean {
     return this.copyStart < this.copyEnd || Atomics.load(this.i32, VERSION) !== this.seenVersion;
   }
 
@@ -390,7 +390,7 @@ export class EventLog {
     const have = this.copyEnd - this.copyStart;
     const capacity = Math.max(bytes, SLICE_BYTES * 2);
     const isRight = this.copy.length >= capacity && (this.copy.length <= KEPT_BYTES || capacity > KEPT_BYTES);
-    if (!isRight && !hasRoomForBuffers(COPIES_PER_RECORD * capacity)) return false;
+    if (!isRight && !canAllocateBuffers(COPIES_PER_RECORD * capacity)) return false;
     const into = isRight ? this.copy : Buffer.allocUnsafeSlow(capacity);
     this.copy.copy(into, 0, this.copyStart, this.copyEnd);
     this.copy = into;

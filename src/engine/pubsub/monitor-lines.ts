@@ -1,6 +1,6 @@
 /** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
 
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { quoteWord } from '../../config/settings-words.ts';
 import type { Args } from '../../resp/args.ts';
 import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
@@ -56,7 +56,7 @@ export function appendMonitorLine(
     bytes += ' ""'.length + (isSecret(arg) ? REDACTED.length : shownBytes(args, arg));
     if (bytes > log.maxBytes) return;
   }
-  if (!hasRoomForBuffers(bytes)) return void log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
+  if (!canAllocateBuffers(bytes)) return void log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
   const line = Buffer.allocUnsafe(bytes);
   let offset = line.write(head, 'latin1');
   for (let arg = 0; arg < args.count; arg++) {

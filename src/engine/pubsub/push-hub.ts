@@ -8,7 +8,7 @@
  * that stays connected has therefore received everything.
  */
 
-import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { runAllSteps } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
 import { ALL_SHARDS, EVENT, EventLog, LogRecord, MONITOR_TOPIC, READ_LOST, READ_MORE, WANT } from './event-log.ts';
@@ -197,7 +197,7 @@ export class PushHub {
 
   /** Ends all subscriptions, MONITOR and tracking of a client (RESET). */
   leave(listener: Listener): void {
-    takeAll(this.leaving(listener));
+    runAllSteps(this.leaving(listener));
   }
 
   /** Like `leave`, but as a generator that works incrementally. Used for a closed connection. */
@@ -271,7 +271,7 @@ export class PushHub {
    * Reads one slice of the event log and queues its records on their connections. Returns true if more records remain.
    */
   private read(): boolean {
-    if (!this.log.listening || !this.log.hasNews()) return false;
+    if (!this.log.listening || !this.log.hasNewRecords()) return false;
     const outcome = this.log.read(this.onRecord);
     this.batch.flush();
     if (outcome === READ_LOST) this.handleLoss(this.log.lostFrom);

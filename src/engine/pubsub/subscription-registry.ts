@@ -23,7 +23,7 @@
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
-import { tableCapacity } from '../../../native-free-shm/system-room.ts';
+import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';

@@ -11,7 +11,7 @@
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
-import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { runAllSteps } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ALL_SHARDS, EVENT, type EventLog, type LogRecord, WANT } from './event-log.ts';
 import { type KeyChange, type Prefix, PrefixTable } from './prefix-table.ts';
@@ -158,7 +158,7 @@ export class TrackingClients {
   }
 
   stop(listener: Listener): void {
-    takeAll(this.leaving(listener));
+    runAllSteps(this.leaving(listener));
   }
 
   /**
@@ -258,7 +258,7 @@ export class TrackingClients {
       for (const listener of entry.listeners) {
         const state = this.states.get(listener);
         if (state === undefined || state.broadcast || (state.noLoop && listener.record === record.extra)) continue;
-        this.tell(listener, state, list.buf, 0, list.pos, record.shard);
+        this.sendInvalidation(listener, state, list.buf, 0, list.pos, record.shard);
       }
     }
   }
@@ -277,12 +277,12 @@ export class TrackingClients {
     for (const prefix of this.changedPrefixes) {
       const { changes, listeners } = prefix;
       prefix.changes = [];
-      for (const listener of listeners) this.tellChanges(listener, changes);
+      for (const listener of listeners) this.sendPrefixChanges(listener, changes);
     }
     this.changedPrefixes = [];
   }
 
-  private tellChanges(listener: Listener, all: readonly KeyChange[]): void {
+  private sendPrefixChanges(listener: Listener, all: readonly KeyChange[]): void {
     const state = this.states.get(listener);
     // The client is disconnecting.
     if (state === undefined) return;
@@ -299,12 +299,12 @@ export class TrackingClients {
       list.bulk(change.key, 0, change.key.length);
       if (change.shard !== shard) shard = ALL_SHARDS;
     }
-    this.tell(listener, state, list.buf, 0, list.pos, shard);
+    this.sendInvalidation(listener, state, list.buf, 0, list.pos, shard);
   }
 
   private invalidateAll(shard: number): void {
     this.forgetKeys();
-    for (const [listener, state] of this.states) this.tell(listener, state, this.list.buf, 0, 0, shard);
+    for (const [listener, state] of this.states) this.sendInvalidation(listener, state, this.list.buf, 0, 0, shard);
   }
 
   private invalidateReaders(): void {
@@ -312,7 +312,7 @@ export class TrackingClients {
     this.forgetKeys();
     for (const listener of readers) {
       const state = this.states.get(listener);
-      if (state?.broadcast === false) this.tell(listener, state, NO_BYTES, 0, 0, -1);
+      if (state?.broadcast === false) this.sendInvalidation(listener, state, NO_BYTES, 0, 0, -1);
     }
   }
 
@@ -354,7 +354,7 @@ export class TrackingClients {
    * Sends an invalidation to a client, or to its redirect target. bytes[start, end) is a RESP array of keys, or empty
    * to invalidate all keys.
    */
-  private tell(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
+  private sendInvalidation(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
     if (state.redirect === 0) return this.sendTo(listener, false, bytes, start, end, shard);
     const target = this.byId(state.redirect);
     if (target !== null) return this.sendTo(target, true, bytes, start, end, shard);

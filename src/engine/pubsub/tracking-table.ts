@@ -15,7 +15,7 @@
  * table.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
-import { tableCapacity } from '../../../native-free-shm/system-room.ts';
+import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 
 const SLOT_WORDS = 3;
 const LINE_WORDS = 16;
@@ -162,8 +162,8 @@ export class TrackingTable {
       if ((table[at + 1] | table[at + 2]) === 0) break;
       const home = this.home(table[at]);
       // A key stays in place if its home slot lies in the cyclic range (hole, slot].
-      const isBehind = hole <= slot ? home > hole && home <= slot : home > hole || home <= slot;
-      if (isBehind) continue;
+      const staysInPlace = hole <= slot ? home > hole && home <= slot : home > hole || home <= slot;
+      if (staysInPlace) continue;
       table.copyWithin(hole * SLOT_WORDS, at, at + SLOT_WORDS);
       hole = slot;
     }

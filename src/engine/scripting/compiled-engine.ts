@@ -11,7 +11,7 @@ import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
 import { baseFunctions } from '../../lua/library/base-library.ts';
 import { resetJsonSettings } from '../../lua/library/json/json-library.ts';
 import { seedRandom } from '../../lua/library/math-library.ts';
-import { codeLength, forgetCode } from '../../lua/runtime/code-files.ts';
+import { codeLength, releaseCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
   BYTES_PER_MEASUREMENT,
@@ -47,9 +47,9 @@ import { writeResult } from './script-results.ts';
 const SCRIPT = 'user_script';
 const FUNCTION = 'user_function';
 /** The interval at which the thread serves other clients while a script runs. */
-const LOOK_MS = 1;
+const POLL_INTERVAL_MS = 1;
 /** The value of `lastPollMs` until the script first checks the clock. Most scripts finish before that. */
-const NOT_LOOKED = -1;
+const NOT_POLLED = -1;
 /** The log level of warnings. */
 const WARNING = 3;
 const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
@@ -102,10 +102,10 @@ export class CompiledEngine implements ScriptEngine {
   private readonly scripts = new Map<string, LuaFunction>();
   private readonly libraries = new Map<string, CompiledLibrary>();
   private readonly functions = new Map<string, LuaFunction>();
-  private lookedMs = Number.NaN;
+  private lastPollMs = Number.NaN;
   private isCompiling = false;
   /** The deadline, in uptime ms, for the current compilation or library load. Infinity otherwise. */
-  private endsMs = Number.POSITIVE_INFINITY;
+  private deadlineMs = Number.POSITIVE_INFINITY;
 
   constructor(deps: EngineDeps) {
     this.deps = deps;
@@ -125,7 +125,7 @@ export class CompiledEngine implements ScriptEngine {
     this.heap.limitCachedCode();
     this.begin();
     this.isCompiling = true;
-    this.endsMs = this.deps.uptimeMs() + COMPILE_TIMEOUT_MS;
+    this.deadlineMs = this.deps.uptimeMs() + COMPILE_TIMEOUT_MS;
     try {
       return compile(countedTextOf(source, 0, source.length), chunk, library);
     } catch (thrown) {
@@ -148,7 +148,7 @@ export class CompiledEngine implements ScriptEngine {
 
   forgetScript(name: string): void {
     const main = this.scripts.get(name);
-    if (main !== undefined) forgetCode(main);
+    if (main !== undefined) releaseCode(main);
     this.scripts.delete(name);
   }
 
@@ -180,7 +180,7 @@ export class CompiledEngine implements ScriptEngine {
 
   private end(): void {
     this.isRunning = false;
-    this.endsMs = Number.POSITIVE_INFINITY;
+    this.deadlineMs = Number.POSITIVE_INFINITY;
     this.redis.releaseBuffers();
     resetLimits();
   }
@@ -191,10 +191,10 @@ export class CompiledEngine implements ScriptEngine {
     this.failure.line = 0;
     this.error.isCounted = false;
     this.redis.resp = 2;
-    this.lookedMs = NOT_LOOKED;
+    this.lastPollMs = NOT_POLLED;
     this.hasEnded = false;
     this.shortage = null;
-    resetLimits(this.mayGoOn);
+    resetLimits(this.mayContinue);
     resetJsonSettings();
     if (this.deps.hasFixedRandom === true) seedRandom(0);
   }
@@ -204,16 +204,16 @@ export class CompiledEngine implements ScriptEngine {
   /** The resource shortage for which the script must be terminated, or null. */
   private shortage: 'not enough memory' | 'stack overflow' | null = null;
 
-  private readonly mayGoOn = (): boolean => {
+  private readonly mayContinue = (): boolean => {
     const nowMs = this.deps.uptimeMs();
-    if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
-    if (nowMs - this.lookedMs < LOOK_MS) return true;
-    this.lookedMs = nowMs;
+    if (this.lastPollMs === NOT_POLLED) this.lastPollMs = nowMs;
+    if (nowMs - this.lastPollMs < POLL_INTERVAL_MS) return true;
+    this.lastPollMs = nowMs;
     // Terminate the script if too little heap or stack remains to run other clients' commands. Otherwise it could block
     // this thread indefinitely.
     this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
     run.isInServer = true;
-    this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.deps.host.runsOn());
+    this.hasEnded = this.shortage !== null || nowMs > this.deadlineMs || !(this.isCompiling || this.deps.host.runsOn());
     run.isInServer = false;
     if (this.hasEnded && this.shortage === null) this.redis.endLine = runningLine();
     return !this.hasEnded;
@@ -265,7 +265,7 @@ export class CompiledEngine implements ScriptEngine {
     const heapBefore = heapBytes();
     const functions = this.register(main, timeoutMs);
     if (typeof functions === 'string') {
-      forgetCode(main);
+      releaseCode(main);
       return functions;
     }
     const variableBytes = Math.max(heapBytes() - heapBefore, 0);
@@ -277,14 +277,14 @@ export class CompiledEngine implements ScriptEngine {
         this.libraries.set(library, { main, functions });
         for (const { name, callback } of functions) this.functions.set(name, callback);
       },
-      discard: () => forgetCode(main),
+      discard: () => releaseCode(main),
     };
   }
 
   /** Runs the code of a library. Returns what it has registered, or the error. */
   private register(main: LuaFunction, timeoutMs: number): Registered[] | string {
     this.begin();
-    this.endsMs = this.deps.uptimeMs() + timeoutMs;
+    this.deadlineMs = this.deps.uptimeMs() + timeoutMs;
     try {
       return this.loader.load(() => void main());
     } catch (thrown) {
@@ -299,7 +299,7 @@ export class CompiledEngine implements ScriptEngine {
     const library = this.libraries.get(name);
     if (library === undefined) return;
     for (const one of library.functions) this.functions.delete(one.name);
-    forgetCode(library.main);
+    releaseCode(library.main);
     this.libraries.delete(name);
   }
 
@@ -322,7 +322,7 @@ export class CompiledEngine implements ScriptEngine {
     } finally {
       // A call that has checked the clock or measured the heap may have allocated any amount, so charge it enough to
       // trigger the next heap measurement.
-      const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
+      const isShort = this.lastPollMs === NOT_POLLED && !run.hasMeasured;
       this.heap.recordCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
       this.end();
     }

@@ -185,7 +185,7 @@ export class LoadedLibraries {
 
   private install(name: string, code: Buffer, loaded: LoadedLibrary): void {
     this.drop(name);
-    this.learn(name, code, loaded.functions);
+    this.addMetadata(name, code, loaded.functions);
     loaded.install(name);
     this.compiled.set(name, { bytes: loaded.bytes, isUsed: false }, this.engine().maxCodeBytes);
   }
@@ -203,7 +203,7 @@ export class LoadedLibraries {
     const error = reason!.slice(0, MAX_LOGGED_LENGTH);
     if (error !== this.errorOf(name)) this.warn(`The function library '${name}' could not be loaded: ${error}`);
     this.drop(name);
-    this.learn(name, code, []);
+    this.addMetadata(name, code, []);
     const nowMs = engine.monotonicMs();
     this.failures.set(name, { error, retryMs: nowMs + Math.max(MIN_RETRY_MS, (nowMs - beganMs) * RETRY_FACTOR) });
   }
@@ -231,7 +231,7 @@ export class LoadedLibraries {
     this.engine().collectLibraries();
   }
 
-  private learn(name: string, code: Buffer, functions: readonly LibraryFunction[]): void {
+  private addMetadata(name: string, code: Buffer, functions: readonly LibraryFunction[]): void {
     this.known.set(name, { code, functions });
     this.listedBytes += listingBytes(functions);
     for (const one of functions) {

@@ -1,7 +1,7 @@
 /** The table `redis` that scripts see. */
 
 import { createHash } from 'node:crypto';
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { VALKEY_VERSION } from '../../config/version.ts';
 import { allocate, detachedText, hasCapacity, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
 import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
@@ -90,7 +90,7 @@ export class RedisLibrary {
       throw SCRIPT_ENDED;
     }
     const isError = replies.buf[mark] === MINUS;
-    const { buf, pos, isCut } = replies;
+    const { buf, pos, isTruncated: isCut } = replies;
     // Rewind the writer before converting the reply, because the conversion can throw. The bytes remain valid until the
     // next command.
     replies.rewind(mark);

@@ -1,6 +1,6 @@
 /** Converts a script's return value to the client's reply, following Redis's conversion rules. */
 
-import { allocate, run, spend, stopLooking } from '../../lua/runtime/limits.ts';
+import { allocate, run, spend, disableClockChecks } from '../../lua/runtime/limits.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
 import type { LuaValue } from '../../lua/runtime/lua-values.ts';
 import { untilNul } from '../../lua/runtime/number-texts.ts';
@@ -30,7 +30,7 @@ export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 |
     if (addSize(value, 0, 0) === TOO_DEEP) return reply.error('ERR reached lua stack limit');
     // Disable the periodic clock checks, because they serve other clients, which must not happen while a reply is
     // partially written.
-    stopLooking();
+    disableClockChecks();
   }
   write(value, reply, scriptResp);
 }

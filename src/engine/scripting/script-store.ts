@@ -41,7 +41,7 @@ const KIND = 0;
  * Index of a thread's script state: 0, WROTE or KILLED. The script's first write and SCRIPT KILL both compare-and-swap
  * this word, so a script is never killed after it has written.
  */
-const FATE = 1;
+const KILL_STATE = 1;
 const TEXT_VERSION = 2;
 const WROTE = 1;
 const KILLED = 2;
@@ -177,7 +177,7 @@ export class ScriptStore {
       const before = words[LIBRARY_BYTES];
       const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
       const added = bytesOfLibrary(name, body ?? undefined);
-      fits = body === null || (others + added <= Math.max(maxBytes, before) && this.hasRoomFor(added));
+      fits = body === null || (others + added <= Math.max(maxBytes, before) && this.reserveLogMemory(added));
       if (fits) words[LIBRARY_BYTES] = others + added;
       if (fits && body !== null) words[IS_LOG_USED] = 1;
       return fits ? [record] : [];
@@ -191,7 +191,7 @@ export class ScriptStore {
    * old and the new record. Returns false if that fails. Each entry's size includes its deletion record, so a deletion
    * never needs more memory.
    */
-  private hasRoomFor(bytes: number): boolean {
+  private reserveLogMemory(bytes: number): boolean {
     return this.log.memory.reach(this.libraryBytes + this.definitionBytes + bytes);
   }
 
@@ -239,7 +239,7 @@ export class ScriptStore {
     this.sync();
     const old = this.definitions.get(name) ?? null;
     const body = definition === null ? null : bodyOf(definition);
-    if (body !== null && !this.hasRoomFor(bytesOfLibrary(name, body))) return false;
+    if (body !== null && !this.reserveLogMemory(bytesOfLibrary(name, body))) return false;
     if (!this.log.change(() => [{ kind: body === null ? RECORD.noDefinition : RECORD.definition, name, body }]))
       return false;
     const oldBytes = old === null ? 0 : bytesOfLibrary(name, bodyOf(old));
@@ -313,7 +313,7 @@ export class ScriptStore {
     const { words } = this;
     const at = this.threadIndex(thread);
     this.doubles[(at + BEGAN_MS) >> 1] = uptimeMs;
-    words[at + FATE] = 0;
+    words[at + KILL_STATE] = 0;
     words[at + NUMBER]++;
     Atomics.store(words, at + KIND, kind);
   }
@@ -321,7 +321,7 @@ export class ScriptStore {
   end(thread: number): void {
     const at = this.threadIndex(thread);
     Atomics.store(this.words, at + KIND, RUNS.nothing);
-    this.words[at + FATE] = 0;
+    this.words[at + KILL_STATE] = 0;
     if (this.words[at + TEXT_LENGTH] === 0) return;
     this.words[at + TEXT_LENGTH] = 0;
     Atomics.sub(this.words, SLOW, 1);
@@ -376,18 +376,18 @@ export class ScriptStore {
 
   /** Records that a script is about to write. Returns false if it was killed and must not write. */
   markWrite(thread: number): boolean {
-    return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, WROTE) !== KILLED;
+    return Atomics.compareExchange(this.words, this.threadIndex(thread) + KILL_STATE, 0, WROTE) !== KILLED;
   }
 
   isKilled(thread: number): boolean {
-    return this.words[this.threadIndex(thread) + FATE] === KILLED;
+    return this.words[this.threadIndex(thread) + KILL_STATE] === KILLED;
   }
 
   /**
    * Marks a thread's script as killed. Returns false if the script has already written, in which case it keeps running.
    */
   kill(thread: number): boolean {
-    return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, KILLED) !== WROTE;
+    return Atomics.compareExchange(this.words, this.threadIndex(thread) + KILL_STATE, 0, KILLED) !== WROTE;
   }
 
   /** Returns what a thread runs, as one of RUNS. */

@@ -21,7 +21,7 @@ import type { Args } from '../../resp/args.ts';
 export const SLOWLOG_SLOTS = 16_384;
 const SLOT_BYTES = 6144;
 /** The space needed for a truncation marker such as '... (2147483647 more arguments)', including its length prefix. */
-const NOTE_BYTES = 34;
+const MARKER_BYTES = 34;
 const REDACTED = '(redacted)';
 
 const LOCK = 0;
@@ -144,7 +144,7 @@ export class SlowLog {
     text(client.name.slice(0, 256));
     for (let i = 0; i < args.count; i++) {
       // Leave space after this argument for two truncation markers: "more bytes" and "more arguments".
-      const room = end - at - 2 * NOTE_BYTES;
+      const room = end - at - 2 * MARKER_BYTES;
       if (room <= 0 || (i === maxArguments - 1 && args.count > maxArguments)) {
         text(`... (${args.count - i} more arguments)`);
         break;

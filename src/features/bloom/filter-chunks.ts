@@ -9,7 +9,7 @@
  * Both header formats are accepted. Only Skein's is written, so that Redis rejects bits that were set with a different
  * hash function.
  */
-import { joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';

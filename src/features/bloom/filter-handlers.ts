@@ -186,7 +186,7 @@ export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): v
  * Returns the root block of the filter whose key is argument 1, or 0. As in Redis, a key of another type is treated as
  * an empty filter.
  */
-function rootOrNone(ctx: CommandContext): number {
+function findFilterRoot(ctx: CommandContext): number {
   const h = ctx.findRead(1);
   return h !== 0 && ctx.ks.typeOf(h) === TYPE_BLOOM ? ctx.ks.structure(h) : 0;
 }
@@ -197,11 +197,11 @@ function replyHas(ctx: CommandContext, root: number, arg: number, reply: ReplyWr
 }
 
 export function bfExists(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  replyHas(ctx, rootOrNone(ctx), 2, reply);
+  replyHas(ctx, findFilterRoot(ctx), 2, reply);
 }
 
 export function bfMexists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const root = rootOrNone(ctx);
+  const root = findFilterRoot(ctx);
   reply.array(args.count - 2);
   for (let arg = 2; arg < args.count; arg++) replyHas(ctx, root, arg, reply);
 }
@@ -215,7 +215,7 @@ export function bfCard(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
  * The fields of BF.INFO: the option that selects the field, its name in the reply, and its word index in the root
  * block.
  */
-const FACTS = [
+const INFO_FIELDS = [
   ['capacity', 'Capacity', ROOT.totalCapacity],
   ['size', 'Size', ROOT.bytes],
   ['filters', 'Number of filters', ROOT.layers],
@@ -227,12 +227,12 @@ export function bfInfo(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (args.count > 3) return reply.error("ERR wrong number of arguments for 'bf.info' command");
   if (!typedRead(ctx, 1, TYPE_BLOOM, reply)) return;
   if (ctx.entry === 0) return reply.error(NOT_FOUND);
-  const facts = args.count === 2 ? FACTS : FACTS.filter(([option]) => args.equalsIgnoreCase(2, option));
-  if (facts.length === 0) return reply.error('ERR invalid information value');
+  const fields = args.count === 2 ? INFO_FIELDS : INFO_FIELDS.filter(([option]) => args.equalsIgnoreCase(2, option));
+  if (fields.length === 0) return reply.error('ERR invalid information value');
   const hasNames = args.count === 2 || reply.resp === 3;
-  if (hasNames) reply.map(facts.length);
+  if (hasNames) reply.map(fields.length);
   else reply.array(1);
-  for (const [, name, index] of facts) {
+  for (const [, name, index] of fields) {
     const value = filtersOf(ctx.ks).word(foundRoot(ctx), index);
     if (hasNames) reply.simple(name);
     if (index === ROOT.expansion && value === 0) reply.null();

@@ -13,7 +13,7 @@ import {
   expectPart,
   readNumberPart,
   readStringPart,
-  refuseModuleValue,
+  throwUnsupportedModuleValue,
 } from '../../storage/keyspace/rdb/module-values.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
@@ -30,7 +30,7 @@ import { emptyBytes, filtersOf, PAGE_BYTES } from './filters.ts';
 
 export const REDIS_FILTER_ID = moduleId('MBbloom--', 4);
 /** The option bits for a 64-bit hash and for layer sizes that are not rounded to powers of two. */
-const USUAL_OPTIONS = 5;
+const DEFAULT_OPTIONS = 5;
 const NONSCALING = 8;
 const MAX_CAPACITY = 2 ** 31;
 
@@ -50,7 +50,7 @@ function areWithinLimits(layers: readonly RedisLayer[]): boolean {
 
 /** Returns true if Skein supports a Redis filter with these option bits. */
 export function areKnownOptions(options: number): boolean {
-  return options === USUAL_OPTIONS || options === USUAL_OPTIONS + NONSCALING;
+  return options === DEFAULT_OPTIONS || options === DEFAULT_OPTIONS + NONSCALING;
 }
 
 /**
@@ -59,7 +59,7 @@ export function areKnownOptions(options: number): boolean {
  */
 export function shapeWithLayers(redisLayers: readonly RedisLayer[], options: number, growth: number): Shape {
   const last = redisLayers.at(-1)!;
-  const expansion = options === USUAL_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
+  const expansion = options === DEFAULT_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
   const capacity = Math.min(last.capacity * Math.max(expansion, 1), MAX_CAPACITY);
   return { redisLayers, capacity, expansion, hashes: Math.min(last.hashes + 1, MAX_HASHES) };
 }
@@ -80,7 +80,7 @@ export function isValidFilter(shape: Shape, items: number): boolean {
  */
 export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [items, count, options, growth] = Array.from({ length: 4 }, () => readNumberPart(from));
-  const refuse = (what: string): never => refuseModuleValue(REDIS_FILTER_ID, `a Bloom filter ${what}`);
+  const refuse = (what: string): never => throwUnsupportedModuleValue(REDIS_FILTER_ID, `a Bloom filter ${what}`);
   if (!areKnownOptions(options)) refuse(`has the unknown options ${options}`);
   check(count > 0, 'no layer');
   const redisLayers: RedisLayer[] = [];

@@ -6,7 +6,7 @@
  */
 
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import {
   createEventLog,
   EVENT,
@@ -85,7 +85,7 @@ export class BusMessages {
    */
   deliver({ isSharded, channel, message }: Publication): boolean {
     const bytes = channel.length + message.length;
-    if (bytes > this.local.maxBytes || !hasRoomForBuffers(bytes)) return false;
+    if (bytes > this.local.maxBytes || !canAllocateBuffers(bytes)) return false;
     const both = Buffer.concat([channel, message]);
     this.registry.publish(isSharded, this.local, both, 0, channel.length, channel.length, both.length);
     this.local.wakeListeners();

@@ -14,7 +14,7 @@ export type BusRequest = WithoutKeys<BusCommand> | LinkRequest;
 /**
  * The cluster bus port is the client port plus this offset, unless a setting or CLUSTER MEET specifies the bus port.
  */
-export const BUS_PORT_DISTANCE = 10_000;
+export const BUS_PORT_OFFSET = 10_000;
 
 /**
  * The highest epoch that a command may specify. Epochs are stored as doubles, so the limit leaves room for later

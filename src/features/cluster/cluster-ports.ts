@@ -19,7 +19,7 @@ import { zoneOf } from './node/bus-settings.ts';
  * The address is truncated to this length, because cluster-announce-ip accepts any string and the topology table has a
  * fixed size.
  */
-const LONGEST_ADDRESS = 255;
+const MAX_ADDRESS_LENGTH = 255;
 
 /**
  * Creates the main-thread part that opens a port for each node. Terminates the server if the slot layout of its data
@@ -60,7 +60,7 @@ class ClusterPorts implements NodePorts {
   publish(count: number, port: number, tlsPort: number): void {
     const { settings } = this;
     const addresses = Array.from({ length: count }, (_, node) => ({
-      ip: settings.text('cluster-announce-ip').slice(0, LONGEST_ADDRESS),
+      ip: settings.text('cluster-announce-ip').slice(0, MAX_ADDRESS_LENGTH),
       hostname: settings.text('cluster-announce-hostname'),
       zone: zoneOf(settings),
       port: port && portOfNode(settings.number('cluster-announce-port') || port, node),

@@ -14,7 +14,7 @@ import { dropSlots } from './node/dropped-slots.ts';
 import { SlotPlacement } from './redirects/slot-placement.ts';
 import { SlotTable } from './redirects/slot-table.ts';
 import type { SlotView } from './redirects/slot-view.ts';
-import { doImportWork } from './slot-migration/import-work.ts';
+import { runImportStep } from './slot-migration/import-work.ts';
 
 /** The worker's cluster state, as command handlers access it through `server.features.cluster`. */
 export interface ClusterContext {
@@ -33,13 +33,13 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   const memory = start.features.cluster!;
   const { view } = new SlotPlacement(new SlotTable(memory.table, start.shared), worker.engine);
   const status = (server.peerLinks = new BusStatus(memory.status));
-  server.features.cluster = { view, status, ask: orderSender(worker) };
+  server.features.cluster = { view, status, ask: busRequestSender(worker) };
   worker.pushes.remoteLog = busLog(memory.messages);
   if (server.features.migrate !== undefined) server.features.migrate.slotRules = slotRules(view);
   const messages: MessageHandlers<ClusterToWorker> = {
     'drop-slots': ({ slots }) => dropSlots(worker, slots),
     'import-work': async ({ request, work }) =>
-      control.send({ kind: 'import-worked', request, errorText: await doImportWork(worker, work) }),
+      control.send({ kind: 'import-worked', request, errorText: await runImportStep(worker, work) }),
   };
   return {
     messages,
@@ -55,7 +55,7 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
  * Returns the function that sends requests to the cluster thread. The requests of one EXEC are sent in a single
  * message, so that no packet from another node is processed between them.
  */
-function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
+function busRequestSender({ control, start }: WorkerThread): ClusterContext['ask'] {
   const unsent = new Map<number, BusRequest[]>();
   return (session, order) => {
     control.awaitAnswer(session, 'cluster');

@@ -23,7 +23,7 @@ const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc
  * Checks the Origin, Sec-Fetch-Site and Host headers against CSRF and DNS rebinding. Returns the reason to reject the
  * request, or null. `isOpen` means that the default user, or the user of the request, has no password.
  */
-export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
+export function checkOrigin(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
   const { origin, host = '' } = headers;
   const site = headers['sec-fetch-site'];
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return FOREIGN;
@@ -52,7 +52,7 @@ function isPrivate(host: string): boolean {
  * `hasPasswordInUrl` means that `_token` is a real password, or will still be verified as one. A token that is not a
  * secret proves nothing, because any page can put it into an image URL.
  */
-export function findUnproven(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
+export function checkCsrfProtection(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
   const { authorization } = headers;
   // Browsers attach cached Basic credentials automatically, so Basic authentication does not rule out CSRF.
   const hasProof = authorization === undefined ? hasPasswordInUrl : /^bearer /i.test(authorization);

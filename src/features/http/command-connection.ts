@@ -7,7 +7,7 @@ import type { HttpMemory } from './http-memory.ts';
 import type { LoadHistory } from './load-history.ts';
 
 /** A worker's accessors for the dashboard statistics in HttpMemory. */
-export interface Figures {
+export interface DashboardStats {
   readonly history: LoadHistory;
   readonly dashboardLoad: DashboardLoad;
 }

@@ -45,7 +45,7 @@ function keepDigits(this: unknown, _name: string, value: unknown, context?: { so
 export function readBatch(value: unknown, table: CommandDirectory): CommandWords[] | string {
   if (!Array.isArray(value) || value.length === 0) return NO_COMMANDS;
   for (const command of value) {
-    const errorText = checkWords(command) ?? findRefused(command, table);
+    const errorText = validateCommand(command) ?? checkAvailableOverHttp(command, table);
     if (errorText !== null) return errorText;
   }
   return value;
@@ -55,7 +55,7 @@ export function readBatch(value: unknown, table: CommandDirectory): CommandWords
  * Validates a parsed command, and converts each element to a CommandArgument in place. Returns an error message, or
  * null.
  */
-export function checkWords(words: unknown): string | null {
+export function validateCommand(words: unknown): string | null {
   if (!Array.isArray(words) || words.length === 0) return NO_COMMAND;
   for (let i = 0; i < words.length; i++) {
     const word: unknown = words[i];
@@ -75,7 +75,7 @@ function readBytes(word: unknown): Buffer | null {
 const known = new Map<string, CommandInfo>();
 
 /** Returns an error message if the command is not available over HTTP, otherwise null. */
-export function findRefused(words: readonly CommandArgument[], table: CommandDirectory): string | null {
+export function checkAvailableOverHttp(words: readonly CommandArgument[], table: CommandDirectory): string | null {
   const name = String(words[0]);
   let command = known.get(name) ?? null;
   if (command === null) {

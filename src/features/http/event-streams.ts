@@ -5,7 +5,7 @@
  *   data: message,news,hello
  */
 
-import { joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
@@ -25,7 +25,7 @@ const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 
 
 /** Serves `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */
 export function streamEvents(exchange: HttpExchange): void {
-  const words = exchange.pathWords();
+  const words = exchange.pathSegments();
   if (words === null) return;
   // Discard the request body, in which clients send an empty command.
   exchange.request.resume();

@@ -18,7 +18,7 @@ import { setImmediate } from '../../env/real-time.ts';
 import { isError } from '../../env/thrown.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
-import type { Figures, HttpWorker } from './command-connection.ts';
+import type { DashboardStats, HttpWorker } from './command-connection.ts';
 import { type CommandWords, writeFrames } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -60,7 +60,7 @@ export interface RequestBudgets {
  */
 export class HttpClient implements ReplySink {
   readonly socket: Socket;
-  readonly figures: Figures;
+  readonly figures: DashboardStats;
   private readonly worker: HttpWorker;
   private connection: CommandConnection | null = null;
   /** Receives the command replies for the current request. */
@@ -89,7 +89,7 @@ export class HttpClient implements ReplySink {
   constructor(
     socket: Socket,
     worker: HttpWorker,
-    figures: Figures,
+    figures: DashboardStats,
     budgets: RequestBudgets,
     answer: (exchange: HttpExchange) => void,
   ) {
@@ -154,7 +154,7 @@ export class HttpClient implements ReplySink {
     // Close a session that the request has modified. The next request may open a new session before the next tick, and
     // that session must not be closed.
     if (connection !== null && !isClean(connection.session, this.user))
-      process.nextTick(() => this.connection === connection && this.leave());
+      process.nextTick(() => this.connection === connection && this.closeSession());
     if (response.writableLength > 0) response.once('finish', () => this.answerNext());
     else this.answerNext();
   }
@@ -173,7 +173,7 @@ export class HttpClient implements ReplySink {
     this.isClosed = true;
     this.waiting = null;
     this.account.release(this.account.bytes);
-    this.leave();
+    this.closeSession();
   }
 
   // ---- the session
@@ -191,7 +191,7 @@ export class HttpClient implements ReplySink {
    * Returns true if the open session can be reused: it was opened with the same Authorization header or token, it is
    * still in its initial state, and its user has not been modified since.
    */
-  isEntered(authorization: string): boolean {
+  canReuseSession(authorization: string): boolean {
     this.worker.server.users.sync();
     const { connection, user } = this;
     if (connection === null || !isClean(connection.session, user)) return false;
@@ -202,14 +202,14 @@ export class HttpClient implements ReplySink {
    * Closes the current session and opens a new one. Returns an error message, or null on success. `credentials` were
    * parsed from `authorization`, which is '' for the default user.
    */
-  enter(authorization: string, credentials: Credentials | null): string | null {
-    this.leave();
+  openSession(authorization: string, credentials: Credentials | null): string | null {
+    this.closeSession();
     this.connection = this.worker.open(this.socket, this);
     if (this.connection === null) return TOO_MANY_CLIENTS;
     const { session } = this.connection;
     const errorText = authorization === '' ? null : this.authenticate(session, credentials);
     if (errorText !== null || !session.authenticated) {
-      this.leave();
+      this.closeSession();
       return errorText ?? NO_PASSWORD;
     }
     this.authorization = authorization;
@@ -275,7 +275,7 @@ export class HttpClient implements ReplySink {
   }
 
   /** Closes the session. The next request opens a new one. */
-  readonly leave = (): void => {
+  readonly closeSession = (): void => {
     const { connection } = this;
     this.forgetSession();
     connection?.close();

@@ -1,6 +1,6 @@
 /** One HTTP request and its response, as passed to the route handlers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isGranted, joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { tryAllocate, joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isError } from '../../env/thrown.ts';
 import { readCredentials, readToken } from './credentials.ts';
@@ -64,7 +64,7 @@ export class HttpExchange implements BodyHolder {
   /**
    * Returns the percent-decoded path segments. If the encoding is invalid, responds with status 400 and returns null.
    */
-  pathWords(): string[] | null {
+  pathSegments(): string[] | null {
     const words = this.path.slice(1).split('/');
     if (!this.path.includes('%')) return words;
     try {
@@ -89,14 +89,14 @@ export class HttpExchange implements BodyHolder {
    * Authenticates the request, and opens or reuses a session for its user. On failure, responds with status 401 (or 503
    * if there are too many clients) and returns false.
    */
-  enter(): boolean {
+  authenticate(): boolean {
     const { client } = this;
     const header = this.request.headers.authorization;
     const authorization = header ?? this.queryToken;
-    if (client.isEntered(authorization)) return true;
+    if (client.canReuseSession(authorization)) return true;
     const isUser = (name: string): boolean => client.server.users.find(name) !== null;
     const credentials = (header === undefined ? readToken : readCredentials)(authorization, isUser);
-    const errorText = client.enter(authorization, credentials);
+    const errorText = client.openSession(authorization, credentials);
     if (errorText !== null) this.fail(errorText === TOO_MANY_CLIENTS ? 503 : 401, errorText);
     return errorText === null;
   }
@@ -127,7 +127,7 @@ export class HttpExchange implements BodyHolder {
       if (total > max) return refuse();
       if (bytes === 0) body = chunk;
       else if (total <= body.length) chunk.copy(body, bytes);
-      else if (!isGranted(() => (body = joinBuffers([body.subarray(0, bytes), chunk], Math.min(2 * total, max)))))
+      else if (!tryAllocate(() => (body = joinBuffers([body.subarray(0, bytes), chunk], Math.min(2 * total, max)))))
         return refuse(503, ERR.NO_BUFFER);
       bytes = total;
     };

@@ -11,8 +11,8 @@ import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts'
 import { mayRun } from '../../engine/api/session/permission.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { Args } from '../../resp/args.ts';
-import { findForeign, findUnproven } from './browser-guard.ts';
-import type { Figures, HttpWorker } from './command-connection.ts';
+import { checkOrigin, checkCsrfProtection } from './browser-guard.ts';
+import type { DashboardStats, HttpWorker } from './command-connection.ts';
 import { DashboardLoad } from './dashboard-load.ts';
 import { HttpClient } from './http-client.ts';
 import { HttpExchange } from './http-exchange.ts';
@@ -36,7 +36,7 @@ const MAX_HEADERS = 128;
  * The maximum number of unauthenticated connections. Node.js buffers the headers of an incomplete request, so each such
  * connection can use up to 64 KiB of heap.
  */
-const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
+const MAX_UNAUTHENTICATED = HEAP_SHARE.request / (64 * 1024);
 
 /**
  * Owns the adopted sockets until they close. If too many are unauthenticated, it closes the oldest unauthenticated
@@ -44,11 +44,11 @@ const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
  */
 export class HttpPort {
   private readonly worker: HttpWorker;
-  private readonly figures: Figures;
+  private readonly figures: DashboardStats;
   private readonly server: Server<typeof IncomingRequest>;
   private readonly clients = new Map<Socket, HttpClient>();
   /** The connections that have not authenticated, oldest first. */
-  private readonly strangers = new Set<Socket>();
+  private readonly unauthenticated = new Set<Socket>();
   private readonly budgets = {
     anonymous: new HeapBudget(HEAP_SHARE.anonymousHttpRequests),
     users: new HeapBudget(HEAP_SHARE.httpRequests),
@@ -86,10 +86,10 @@ export class HttpPort {
     if (socket.destroyed) return;
     const client = new HttpClient(socket, this.worker, this.figures, this.budgets, answer);
     this.clients.set(socket, client);
-    this.addStranger(socket);
+    this.trackUnauthenticated(socket);
     socket.on('close', () => {
       this.clients.delete(socket);
-      this.strangers.delete(socket);
+      this.unauthenticated.delete(socket);
       client.close();
     });
     this.server.emit('connection', socket);
@@ -101,11 +101,11 @@ export class HttpPort {
    * Tracks a new unauthenticated connection, and closes the oldest one if there are too many. Rejecting the newest
    * instead would let an attacker lock out all users.
    */
-  private addStranger(socket: Socket): void {
-    this.strangers.add(socket);
-    if (this.strangers.size <= MAX_STRANGERS) return;
-    const [oldest] = this.strangers;
-    this.strangers.delete(oldest);
+  private trackUnauthenticated(socket: Socket): void {
+    this.unauthenticated.add(socket);
+    if (this.unauthenticated.size <= MAX_UNAUTHENTICATED) return;
+    const [oldest] = this.unauthenticated;
+    this.unauthenticated.delete(oldest);
     if (this.clients.get(oldest)?.hasLoggedIn === false) oldest.destroy();
   }
 
@@ -126,7 +126,7 @@ export class HttpPort {
     const exchange = new HttpExchange(request, response, client);
     request.holder = exchange;
     client.begin(exchange);
-    if (client.hasLoggedIn) this.strangers.delete(client.socket);
+    if (client.hasLoggedIn) this.unauthenticated.delete(client.socket);
   }
 }
 
@@ -164,7 +164,7 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
   }
   const { settings } = client.server;
   if (route.needs === 'nobody' || (route.needs === 'metrics' && settings.flag('http-open-metrics'))) return true;
-  if (!passesGuard(exchange, route, false) || !exchange.enter()) return false;
+  if (!passesGuard(exchange, route, false) || !exchange.authenticate()) return false;
   const { session } = client;
   client.recordSender(request.headers['skein-dashboard'] !== undefined);
   // A user without a password accepts any token, so the token did not rule out CSRF. Repeat the check without it.
@@ -181,8 +181,8 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
 function passesGuard(exchange: HttpExchange, route: Route, hasNoPassword: boolean): boolean {
   const { headers } = exchange.request;
   const error =
-    findForeign(headers, hasNoPassword || exchange.client.server.users.isOpen) ??
-    (route.needs === 'commands' ? findUnproven(headers, exchange.hasQueryToken && !hasNoPassword) : null);
+    checkOrigin(headers, hasNoPassword || exchange.client.server.users.isOpen) ??
+    (route.needs === 'commands' ? checkCsrfProtection(headers, exchange.hasQueryToken && !hasNoPassword) : null);
   if (error !== null) exchange.fail(403, `ERR ${error}`);
   return error === null;
 }

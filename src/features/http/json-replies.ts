@@ -53,14 +53,14 @@ export class JsonReplies {
   }
 
   /** Supplies the next replies, in buf[start, end). The previous input must have been consumed. */
-  give(buf: Buffer, start: number, end: number): void {
+  feed(buf: Buffer, start: number, end: number): void {
     this.buf = buf;
     this.pos = start;
     this.end = end;
   }
 
   /** True if the current input cannot produce any more output. */
-  get isUsedUp(): boolean {
+  get isConsumed(): boolean {
     // An array with no remaining elements still needs its closing bracket.
     return this.pos === this.end && this.missing.at(-1) !== 0;
   }

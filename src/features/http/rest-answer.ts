@@ -44,7 +44,7 @@ export class RestAnswer implements ReplySink {
       return false;
     }
     if (this.isSingle && buf[start] === MINUS) this.status = statusOf(buf.toString('latin1', start + 1, end));
-    this.json.give(buf, start, end);
+    this.json.feed(buf, start, end);
     if (this.sendSome()) return true;
     this.kept = end - start;
     return false;
@@ -67,7 +67,7 @@ export class RestAnswer implements ReplySink {
         return true;
       }
       if (this.text.length >= PART_CHARACTERS && !this.sendPart()) return false;
-      if (json.isUsedUp) return true;
+      if (json.isConsumed) return true;
     }
   }
 
@@ -93,7 +93,7 @@ export class RestAnswer implements ReplySink {
       this.kept = 0;
       const range = this.later.shift();
       if (range === undefined) return;
-      this.json.give(range.buf, range.start, range.end);
+      this.json.feed(range.buf, range.start, range.end);
       this.kept = range.end - range.start;
     }
   }

@@ -8,7 +8,7 @@
  *   POST /multi-exec  [["GET","a"],…]     several, as a transaction
  */
 import type { CommandArgument, CommandWords } from './command-frames.ts';
-import { checkWords, findRefused, parseJson, readBatch } from './command-words.ts';
+import { validateCommand, checkAvailableOverHttp, parseJson, readBatch } from './command-words.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { JsonReplies } from './json-replies.ts';
 import { jsonFitsHeap } from './json-size.ts';
@@ -21,7 +21,7 @@ import { TransactionAnswer } from './transaction-answer.ts';
  * parameters.
  */
 export function runFromPath(exchange: HttpExchange): void {
-  const words: CommandArgument[] | null = exchange.pathWords();
+  const words: CommandArgument[] | null = exchange.pathSegments();
   if (words === null) return;
   const options = exchange.query === '' ? [] : queryWords(exchange.query);
   const { method } = exchange.request;
@@ -53,14 +53,14 @@ function readJson(exchange: HttpExchange, take: (value: unknown) => void): void 
 /** Runs the command given as a JSON array in the body. Responds with status 400 if the body is not a valid command. */
 export function runFromBody(exchange: HttpExchange): void {
   readJson(exchange, (words) => {
-    const errorText = checkWords(words);
+    const errorText = validateCommand(words);
     if (errorText === null) runOne(exchange, words as CommandWords);
     else exchange.fail(400, errorText);
   });
 }
 
 function runOne(exchange: HttpExchange, words: CommandWords): void {
-  const refusal = findRefused(words, exchange.client.server.commands);
+  const refusal = checkAvailableOverHttp(words, exchange.client.server.commands);
   if (refusal !== null) return exchange.fail(400, refusal);
   run(exchange, [words], true);
 }

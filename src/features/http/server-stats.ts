@@ -8,7 +8,7 @@ import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import { infoText } from '../../engine/stats/info.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
 import { POLICY_NAMES } from '../../storage/journal/journal-memory.ts';
-import type { Figures } from './command-connection.ts';
+import type { DashboardStats } from './command-connection.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 const INFO_SECTIONS = ['default', 'commandstats', 'shards', 'load'];
@@ -29,7 +29,7 @@ export function answerStats(exchange: HttpExchange): void {
  * Collects the statistics. They include the INFO text, so that an open dashboard does not have to run a command to
  * refresh.
  */
-function serverStats(server: ServerContext, { dashboardLoad }: Figures): object {
+function serverStats(server: ServerContext, { dashboardLoad }: DashboardStats): object {
   return {
     ...dashboardLoad.totals(),
     startedMs: unixMsOf(server, server.startedMs),

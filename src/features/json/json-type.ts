@@ -4,9 +4,9 @@
  */
 
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { moduleReaders, refuseModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
+import { moduleReaders, throwUnsupportedModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
 import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
@@ -22,13 +22,13 @@ import { TextWalk } from './store/text-walk.ts';
 import { textOfCbor, UnknownTagError } from './text/cbor-text.ts';
 import { checkTextInSteps } from './text/check-text.ts';
 import { bytesOf, type Text } from './text/compact-text.ts';
-import { paidSteps, TextBuffer } from './text/text-buffer.ts';
+import { chargedSteps, TextBuffer } from './text/text-buffer.ts';
 
 const NAME = 'ReJSON-RL';
 const MODULE_ID = moduleId(NAME, 3);
 const CBOR_MODULE_ID = moduleId(NAME, 4);
 /** Serializing one chunk counts as this many elements against the step budget. */
-const ELEMENTS_PER_PIECE = 8;
+const ELEMENTS_PER_CHUNK = 8;
 
 export const JSON_TYPE: DataType = {
   id: TYPE_JSON,
@@ -68,7 +68,7 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
       return true;
     },
     step(budget) {
-      if (walk.step(Math.ceil(budget / ELEMENTS_PER_PIECE))) return true;
+      if (walk.step(Math.ceil(budget / ELEMENTS_PER_CHUNK))) return true;
       out.length(MODULE_PART.end);
       return false;
     },
@@ -85,11 +85,11 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
       return newBuffer(bytes);
     });
     text = { buf: from.sBuf, start: from.sStart, end: from.sEnd };
-    if (isCbor) text = yield* paidSteps(textOfCbor(text, checkDocumentBytes), sink.spend);
+    if (isCbor) text = yield* chargedSteps(textOfCbor(text, checkDocumentBytes), sink.spend);
     checkDocumentBytes(text.end - text.start);
     text = yield* checkTextInSteps(text, sink.ks.hasher);
   } catch (error) {
-    if (error instanceof UnknownTagError) refuseModuleValue(CBOR_MODULE_ID, error.message);
+    if (error instanceof UnknownTagError) throwUnsupportedModuleValue(CBOR_MODULE_ID, error.message);
     throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
   }
   yield* buildDocument(text, sink);

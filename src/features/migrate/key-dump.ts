@@ -5,7 +5,7 @@
 
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
-import { requireRoomToGrow } from '../../../native-free-shm/system-room.ts';
+import { requireMemoryToGrow } from '../../../native-free-shm/available-memory.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
@@ -128,7 +128,7 @@ class LargeDump implements KeyDump {
     const { out, crc } = this;
     const hasMore = this.writer.type === TYPE_STRING ? this.writeString() : this.writeElements();
     crc.update(out.buf, 0, out.pos);
-    requireRoomToGrow(this.payloadBytes, out.pos);
+    requireMemoryToGrow(this.payloadBytes, out.pos);
     this.payloadBytes += out.pos;
     this.payload.push(copyOf(out.buf, 0, out.pos));
     out.clear();

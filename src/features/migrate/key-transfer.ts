@@ -7,7 +7,7 @@ import { dumpDialect } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
-import { type RespLink, RespLinkError, type Words } from '../../server/net/outgoing/resp-link.ts';
+import { type RespLink, RespLinkError, type CommandArguments } from '../../server/net/outgoing/resp-link.ts';
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -54,7 +54,7 @@ export class KeyTransfer {
   private nextKey = 0;
   private target: DumpTarget = { dialect: null, allowsLoss: false };
   /** Keys that were sent without a timely reply, so the target may or may not have them. */
-  private doubtful: Buffer[] = [];
+  private unconfirmedKeys: Buffer[] = [];
 
   /** `db` is the source database on this server. */
   constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveRequest, db: number) {
@@ -97,19 +97,19 @@ export class KeyTransfer {
     try {
       const link = await links.open(order);
       if (typeof link === 'string') return refusedBy(link);
-      await this.sendAll(link, failEarly).finally(() => links.giveBack(order, link));
+      await this.sendAll(link, failEarly).finally(() => links.release(order, link));
     } catch (error) {
       if (error instanceof RespLinkError) this.error ??= ioError(error.phase);
       else if (isAllocationFailure(error)) this.error ??= ERR.NO_BUFFER;
       else throw error;
     }
-    if (this.doubtful.length > 0 && !order.copies && this.isMigrating()) {
+    if (this.unconfirmedKeys.length > 0 && !order.copies && this.isMigrating()) {
       failEarly(this.error!);
-      const errorText = await removeStrayCopies(links, order, this.doubtful, this.isMigrating);
+      const errorText = await removeStrayCopies(links, order, this.unconfirmedKeys, this.isMigrating);
       if (errorText !== null)
         worker.control.logAt(
           'warning',
-          `MIGRATE has failed, and ${order.host}:${order.port} may keep copies of ${this.doubtful.length} keys: ${errorText}`,
+          `MIGRATE has failed, and ${order.host}:${order.port} may keep copies of ${this.unconfirmedKeys.length} keys: ${errorText}`,
         );
     }
     return this.error;
@@ -127,11 +127,11 @@ export class KeyTransfer {
     };
     while (this.nextKey < order.keys.length) {
       const batch = await this.nextBatch(link);
-      const keys = (this.doubtful = [...batch.keys()]);
+      const keys = (this.unconfirmedKeys = [...batch.keys()]);
       link.onSilence = !order.copies && this.isMigrating() ? waitLonger : null;
       const lines = await link.pipeline([...batch.values()]);
       link.onSilence = null;
-      this.doubtful = isLate ? keys.filter((_, i) => lines[i] === '+OK') : [];
+      this.unconfirmedKeys = isLate ? keys.filter((_, i) => lines[i] === '+OK') : [];
       if (isLate) return;
       const taken = keys.filter((key, i) => this.isTaken(key, lines[i]));
       if (!order.copies) await this.delete(taken);
@@ -139,9 +139,9 @@ export class KeyTransfer {
   }
 
   /** Returns the RESTORE commands for the next keys. */
-  private async nextBatch(link: RespLink): Promise<Map<Buffer, Words>> {
+  private async nextBatch(link: RespLink): Promise<Map<Buffer, CommandArguments>> {
     const { order, worker } = this;
-    const batch = new Map<Buffer, Words>();
+    const batch = new Map<Buffer, CommandArguments>();
     for (let bytes = 0; this.nextKey < order.keys.length && bytes < BATCH_BYTES && batch.size < BATCH_KEYS; ) {
       const at = this.nextKey++;
       const key = order.keys[at];

@@ -69,7 +69,7 @@ export class LinkCache {
     return this.dialects.get(link)!;
   }
 
-  giveBack(order: KeyMoveRequest, link: RespLink): void {
+  release(order: KeyMoveRequest, link: RespLink): void {
     const { idle, worker } = this;
     const name = nameOf(order);
     this.busy.delete(link);

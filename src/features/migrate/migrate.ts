@@ -1,6 +1,6 @@
 /** The MIGRATE handler: validates the arguments and looks up the keys. KeyMoves performs the transfer. */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { mayRun } from '../../engine/api/session/permission.ts';
@@ -37,7 +37,7 @@ export function migratedKeys(args: Args, out: Int32Array): number {
   return 1;
 }
 
-function readOrder(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
+function parseRequest(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
   const options = { copies: false, replaces: false, credentials: [] as string[] };
   let at = FIRST_OPTION;
   for (; at < args.count && !args.equalsIgnoreCase(at, 'keys'); at++) {
@@ -59,14 +59,14 @@ function readOrder(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
  */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
-  if (!ctx.isRecord && ctx.session?.server.journals[0].feedsKeeper)
+  if (!ctx.isRecord && ctx.session?.server.journals[0].hasDurabilityProvider)
     return 'ERR MIGRATE is not allowed with Raft. Use DUMP and RESTORE';
   if (ctx.isRecord || !ctx.session?.server.features.migrate) return 'ERR Only clients can send MIGRATE';
   return ctx.session.hasMode ? 'ERR MIGRATE is not allowed with CLIENT ONCE or CLIENT SNAPSHOT' : null;
 }
 
 export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const order = readOrder(args);
+  const order = parseRequest(args);
   if (typeof order === 'string') return reply.error(order);
   const keyIndexes = newArray(Int32Array, args.count);
   const found = keyIndexes.subarray(0, migratedKeys(args, keyIndexes)).filter((arg) => ctx.findRead(arg) !== 0);

@@ -19,7 +19,7 @@ const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotF
 export async function deleteSlotKeys(
   { access, executor, shardSteps }: WorkerThread,
   slots: Iterable<number>,
-  goesOn: (slot: number) => boolean = () => true,
+  shouldContinue: (slot: number) => boolean = () => true,
 ): Promise<number> {
   let total = 0;
   for (const slot of slots) {
@@ -27,7 +27,7 @@ export async function deleteSlotKeys(
     for (let deleted = KEYS_PER_STEP; deleted > 0; total += deleted) {
       deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
         // A replica deletes nothing itself, because its keys must mirror its master's.
-        if ((access.stateBits() & STATE.replica) !== 0 || !goesOn(slot)) return [];
+        if ((access.stateBits() & STATE.replica) !== 0 || !shouldContinue(slot)) return [];
         const entries = Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
         // Delete the marker key last, so that the deletion is resumed after a restart.
         const marker = entries.length > 1 ? entryOf(ks, key) : 0;

@@ -30,7 +30,7 @@ export async function removeStrayCopies(
     return await removeEach(link, keys, isMigrating).finally(() => {
       // Close the link so that it is not reused: it may have a WATCH or an open transaction.
       link.close();
-      links.giveBack(order, link);
+      links.release(order, link);
     });
   } catch (error) {
     if (error instanceof RespLinkError) return error.message;

@@ -1,5 +1,5 @@
 /** Decides when a follower may serve a read. A consistency token lists a commit index for each region: `0:17,1:4`. */
-import { MODE, type RaftWords, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
+import { MODE, type SharedRaftState, READ_MODE, type SharedRegionState, STATUS } from './raft-memory.ts';
 import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
 /** The read consistency that a connection has chosen. RaftClient documents the fields. */
@@ -14,7 +14,7 @@ const MAX_TOKEN_LENGTH = 8192;
 const TOKEN = /^\d{1,3}:\d{1,15}(,\d{1,3}:\d{1,15}){0,1023}$/;
 
 /** Returns the token for the current commit indexes of these regions. */
-export function tokenOf(regions: readonly RegionWords[]): string {
+export function tokenOf(regions: readonly SharedRegionState[]): string {
   return regions.map(({ number, status }) => `${number}:${status[STATUS.committed]}`).join();
 }
 
@@ -46,7 +46,7 @@ function indexIn(token: string, region: number): number {
 }
 
 /** Returns true if the last parsed token lists a region that this node has not yet split off from `region`. */
-function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
+function lacksSplit({ regionOfShard }: SharedRaftState, region: number): boolean {
   for (let other = region + 1; other < lastIndexes.length; other++)
     if (lastIndexes[other] > 0 && regionOfShard[firstShardOf(other, regionOfShard.length)] === region) return true;
   return false;
@@ -57,8 +57,8 @@ function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
  * (`stale` or `after`).
  */
 export function followerServes(
-  raft: RaftWords,
-  { mode, status, number }: RegionWords,
+  raft: SharedRaftState,
+  { mode, status, number }: SharedRegionState,
   choice: ReadChoice,
   uptimeMs: number,
 ): boolean {

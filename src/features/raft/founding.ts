@@ -14,7 +14,7 @@
  */
 import { isVoter } from './core/members.ts';
 import type { Member, Members, NodeAddress, NodeId } from './core/raft-types.ts';
-import type { GroupFacts } from './store/node-identity.ts';
+import type { GroupConfig } from './store/node-identity.ts';
 
 /** The argument of CLUSTER RAFT-JOIN: PEER in the first round, FOUND in the second, confirming round. */
 export type Question = 'PEER' | 'FOUND';
@@ -30,7 +30,7 @@ export interface WaitingPeer {
 
 export interface MemberPeer {
   readonly kind: 'member';
-  readonly group: GroupFacts;
+  readonly group: GroupConfig;
   readonly members: Members;
   readonly term: number;
   readonly leader?: Member;
@@ -54,11 +54,11 @@ export type FirstStep =
    * The founder has already made this node a voter. The node stores `firstMembers` as its first log entry, so that the
    * group survives the loss of the founder.
    */
-  | { kind: 'accept'; group: GroupFacts; firstMembers?: Members }
-  | { kind: 'join'; group: GroupFacts; leader: Member; address: NodeAddress };
+  | { kind: 'accept'; group: GroupConfig; firstMembers?: Members }
+  | { kind: 'join'; group: GroupConfig; leader: Member; address: NodeAddress };
 
 const wait = (reason: string): FirstStep => ({ kind: 'wait', reason });
-const STRANGER: PeerAnswer = { kind: 'silent', reason: 'it is a member of another group (its raft-peers shares no entry with this list)' };
+const OTHER_GROUP_ANSWER: PeerAnswer = { kind: 'silent', reason: 'it is a member of another group (its raft-peers shares no entry with this list)' };
 
 /**
  * The bootstrap state machine of one node. In each round, the caller sends the question returned by `beginRound` to all
@@ -105,7 +105,7 @@ export class Founding {
       this.entry = found;
       this.own = { ...this.own, address: this.addressAt(found) };
     }
-    answers = answers.map((answer) => (this.isStranger(answer) ? STRANGER : answer));
+    answers = answers.map((answer) => (this.isFromOtherGroup(answer) ? OTHER_GROUP_ANSWER : answer));
     const members = answers.filter((answer) => answer.kind === 'member');
     if (this.own.hasData && (this.entry > 0 || members.length > 0)) return { kind: 'refuse-data' };
     const isComplete = answers.every(({ kind }) => kind !== 'silent');
@@ -116,7 +116,7 @@ export class Founding {
    * Returns true if the answer comes from a member of an unrelated group. A host name may still resolve to an IP
    * address that has since been reassigned to such a member.
    */
-  private isStranger(answer: PeerAnswer): boolean {
+  private isFromOtherGroup(answer: PeerAnswer): boolean {
     const peers = (answer.kind === 'member' && answer.peers) || [];
     return peers.length > 0 && !peers.some((peer) => this.own.peers.includes(peer));
   }

@@ -2,51 +2,51 @@
 import { isVoter, NO_MEMBERS } from './core/members.ts';
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
 import { versionOf } from './group-version.ts';
-import { type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+import { type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 
 /** Returns the id of this node, or NOBODY while it joins. */
-export function ownId(raft: RaftWords): NodeId {
+export function ownId(raft: SharedRaftState): NodeId {
   return raft.node.read()?.id ?? NOBODY;
 }
 
 /** Returns the members of region 0, including learners. The list is empty until the region is open. */
-export function membersOf(raft: RaftWords): readonly Member[] {
+export function membersOf(raft: SharedRaftState): readonly Member[] {
   return raft.regions[0].description.read()?.members.nodes ?? [];
 }
 
 /** Returns the group version, which every member supports (group-version.ts). */
-export function groupVersion(raft: RaftWords): number {
+export function groupVersion(raft: SharedRaftState): number {
   return versionOf(raft.regions[0].description.read()?.members ?? NO_MEMBERS);
 }
 
 /** Returns the voter or learner of region 0 with this id, or null. */
-function memberOf(raft: RaftWords, id: NodeId): Member | null {
+function memberOf(raft: SharedRaftState, id: NodeId): Member | null {
   for (const member of membersOf(raft)) if (member.id === id) return member;
   return null;
 }
 
 /** Returns the leader of a region, or null if none is known. */
-export function leaderOf(raft: RaftWords, region = 0): Member | null {
+export function leaderOf(raft: SharedRaftState, region = 0): Member | null {
   return memberOf(raft, raft.regions[region].status[STATUS.leader]);
 }
 
 /** Returns the regions that currently own shards. */
-export function openRegions(raft: RaftWords): RegionWords[] {
+export function openRegions(raft: SharedRaftState): SharedRegionState[] {
   return raft.regions.slice(0, raft.count).filter(({ number }) => raft.regionOfShard.includes(number));
 }
 
 /** Returns true if the node `id` is a voter in every region. Each region promotes its learners independently. */
-export function votesEverywhere(raft: RaftWords, id: NodeId): boolean {
+export function votesEverywhere(raft: SharedRaftState, id: NodeId): boolean {
   return openRegions(raft).every(({ description }) => isVoter(description.read()?.members ?? NO_MEMBERS, id));
 }
 
 /** Returns the sum of the terms of all regions, which increases with an election in any region. */
-export function termSum(raft: RaftWords): number {
+export function termSum(raft: SharedRaftState): number {
   return openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);
 }
 
 /** Returns true if the node `id` leads at least one region. */
-export function leadsAny(raft: RaftWords, id: NodeId): boolean {
+export function leadsAny(raft: SharedRaftState, id: NodeId): boolean {
   for (let region = 0; region < raft.count; region++) {
     if (raft.regions[region].status[STATUS.leader] === id) return id !== NOBODY;
   }
@@ -54,17 +54,17 @@ export function leadsAny(raft: RaftWords, id: NodeId): boolean {
 }
 
 /** Returns true unless the Raft thread has reported that it has no working link to the node `id`. */
-export function isReachable(raft: RaftWords, id: NodeId): boolean {
+export function isReachable(raft: SharedRaftState, id: NodeId): boolean {
   return raft.node.read()?.unreachable.includes(id) !== true;
 }
 
 /** Returns the members that lead no region. */
-export function followersOf(raft: RaftWords): Member[] {
+export function followersOf(raft: SharedRaftState): Member[] {
   return membersOf(raft).filter(({ id }) => !leadsAny(raft, id));
 }
 
 /** Returns the 40-digit hexadecimal node id used in CLUSTER and SENTINEL replies. */
-export function nodeName(raft: RaftWords, id: NodeId): string {
+export function nodeName(raft: SharedRaftState, id: NodeId): string {
   return (id.toString(16).padStart(8, '0') + (raft.node.read()?.groupId ?? '')).padEnd(40, '0').slice(0, 40);
 }
 
@@ -72,7 +72,7 @@ export function nodeName(raft: RaftWords, id: NodeId): string {
  * Returns the staleness of a region's data in ms: all writes committed longer ago have been applied. Returns -1 if the
  * staleness is unknown.
  */
-export function dataAgeMs({ status }: RegionWords, uptimeMs: number): number {
+export function dataAgeMs({ status }: SharedRegionState, uptimeMs: number): number {
   const age = uptimeMs - status[STATUS.freshAtMs];
   return Number.isFinite(age) ? Math.max(Math.ceil(age), 0) : -1;
 }

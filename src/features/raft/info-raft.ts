@@ -18,20 +18,20 @@ import {
   termSum,
   votesEverywhere,
 } from './group-view.ts';
-import { MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+import { MODE, type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 
 const MODE_NAMES = Object.keys(MODE);
 /** The states in which a region's data is unavailable, most severe first. */
 const STATES_WITHOUT_DATA = ['repairing', 'loading', 'deposed'];
 
-function roleIn(raft: RaftWords, region: RegionWords): string {
+function roleIn(raft: SharedRaftState, region: SharedRegionState): string {
   const description = region.description.read();
   if (description?.role === 'leader') return 'leader';
   if (!description?.members.nodes.some(({ id, isVoter }) => isVoter && id === ownId(raft))) return 'learner';
   return description.role === 'follower' ? 'follower' : 'candidate';
 }
 
-function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number) {
+function regionFields(raft: SharedRaftState, region: SharedRegionState, uptimeMs: number) {
   const { status } = region;
   const description = region.description.read();
   const nodes = description?.members.nodes ?? [];
@@ -60,7 +60,7 @@ type RegionFields = ReturnType<typeof regionFields>;
  * Aggregates the fields of all regions. A field that can indicate a problem reports the problem of any region. The log
  * indexes and the lease are taken from region 0.
  */
-function groupFields(raft: RaftWords, regions: readonly RegionFields[]): RegionFields {
+function groupFields(raft: SharedRaftState, regions: readonly RegionFields[]): RegionFields {
   const [first] = regions;
   const voters = membersOf(raft).filter(({ id }) => votesEverywhere(raft, id)).length;
   const ages = regions.map((one) => one.data_age_ms);

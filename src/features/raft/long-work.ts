@@ -4,14 +4,14 @@
  */
 const SLICE_BYTES = 2 ** 20;
 
-let showLife = (): void => {};
+let onSliceBoundary = (): void => {};
 
 /**
  * Sets the callback that the calling thread runs between two slices. `run` is called in the middle of a region's turn,
  * so it must not modify a region.
  */
 export function betweenSlices(run: () => void): void {
-  showLife = run;
+  onSliceBoundary = run;
 }
 
 /**
@@ -20,7 +20,7 @@ export function betweenSlices(run: () => void): void {
  */
 export function inSlices(bytes: number, work: (start: number, end: number) => void): void {
   for (let start = 0; start < bytes; start += SLICE_BYTES) {
-    if (start > 0) showLife();
+    if (start > 0) onSliceBoundary();
     work(start, Math.min(start + SLICE_BYTES, bytes));
   }
 }

@@ -2,7 +2,7 @@
  * The wire format of Raft messages: kind, region, the fields of that kind as doubles, and for `append` the log entries.
  * docs/internals/formats.md describes the layout.
  */
-import { type AppendAnswer, ENTRY_KINDS, type LogEntry, type Message, SPACES } from './core/raft-types.ts';
+import { type AppendResponse, ENTRY_KINDS, type LogEntry, type Message, SPACES } from './core/raft-types.ts';
 
 /** Thrown when received bytes are not a valid message. The link is closed; the server keeps running. */
 export class BadMessageError extends Error {}
@@ -35,7 +35,7 @@ const LAYOUTS = Object.values(FIELDS).map((fields) =>
   Object.entries(fields).map(([name, form], i) => ({ name, isFlag: form === 'flag', at: 2 + 8 * i })),
 );
 /** The valid lengths of the optional trailer of an `appended` message: one to three additional numbers. */
-const ANSWER_END_BYTES = [8, 16, 24];
+const TRAILER_BYTES = [8, 16, 24];
 const ENTRY = { kind: 0, term: 1, length: 7, bytes: 13 } as const;
 
 function headBytes(kind: number): number {
@@ -93,21 +93,21 @@ export function decodeMessage(bytes: Buffer): Message {
   if (!(kind < KINDS.length)) throw new BadMessageError('a message has an unknown kind');
   const end = headBytes(kind);
   const hasEntries = KINDS[kind] === 'append';
-  const hasTrouble = KINDS[kind] === 'appended' && ANSWER_END_BYTES.includes(bytes.length - end);
-  if (hasEntries || hasTrouble ? bytes.length < end : bytes.length !== end)
+  const hasTrailer = KINDS[kind] === 'appended' && TRAILER_BYTES.includes(bytes.length - end);
+  if (hasEntries || hasTrailer ? bytes.length < end : bytes.length !== end)
     throw new BadMessageError('a message has a wrong length');
   const message: Record<string, unknown> = { kind: KINDS[kind] };
   for (const { name, isFlag, at } of LAYOUTS[kind]) {
     const value = decodeNumber(bytes, at, name);
     message[name] = isFlag ? value !== 0 : value;
   }
-  if (hasTrouble) Object.assign(message, decodeTrouble(bytes, end));
+  if (hasTrailer) Object.assign(message, decodeTrailer(bytes, end));
   if (hasEntries) message['entries'] = decodeEntries(bytes, end, message['previousIndex'] as number);
   return message as unknown as Message;
 }
 
 /** Decodes the optional trailer of an `appended` message. */
-function decodeTrouble(bytes: Buffer, at: number): Pick<AppendAnswer, 'failedIndex' | 'space' | 'promiseMs'> {
+function decodeTrailer(bytes: Buffer, at: number): Pick<AppendResponse, 'failedIndex' | 'space' | 'promiseMs'> {
   const failedIndex = decodeNumber(bytes, at, 'failedIndex');
   if (bytes.length === at + 8) return { failedIndex };
   const space = SPACES.at(decodeNumber(bytes, at + 8, 'space'));

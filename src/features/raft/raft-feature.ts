@@ -12,7 +12,7 @@ import type { UserLines } from './core/raft-types.ts';
 import { memberReplication, raftSection } from './info-raft.ts';
 import { refuseMemberData } from './node/raft-directory.ts';
 import { RAFT_HEALTH } from './raft-health.ts';
-import type { RaftMemory, RaftWords } from './raft-memory.ts';
+import type { RaftMemory, SharedRaftState } from './raft-memory.ts';
 import type { RaftRequest } from './raft-requests.ts';
 import { FIXED_WITH_RAFT, RAFT_SETTINGS } from './raft-settings.ts';
 import type { RegionToWorker } from './region-messages.ts';
@@ -20,7 +20,7 @@ import type { UserCommand } from './users/user-changes.ts';
 
 declare module '../../engine/stats/info-source.ts' {
   interface FeatureContext {
-    raft?: RaftWords;
+    raft?: SharedRaftState;
   }
 }
 

@@ -60,7 +60,7 @@ export const STATUS = {
 /** The index of the first of the words that store the newest confirmed ticket of each TICKET kind. */
 const CONFIRMED = 9;
 /** This word is 1 if a WAIT command has counted follower acknowledgements and must be woken when more arrive. */
-const COPIES_ASKED = 11;
+const ACKS_REQUESTED = 11;
 /** The number of followers, followed by the match index of each follower. WAIT counts at most MAX_FOLLOWERS. */
 const FOLLOWERS = 12;
 const MAX_FOLLOWERS = 35;
@@ -83,7 +83,7 @@ export interface RegionDescription {
 }
 
 /** Information about this node that the Raft thread publishes to the other threads. */
-export interface NodeFacts {
+export interface RaftNodeInfo {
   readonly id: NodeId;
   /** The id of the group, in hexadecimal. */
   readonly groupId: string;
@@ -116,7 +116,7 @@ export function createRaftMemory(shards: number): RaftMemory {
   const descriptions = Array.from({ length: shards }, () => createGrowingMemory(DESCRIPTION_BYTES));
   const node = createGrowingMemory(DESCRIPTION_BYTES);
   const memory = { node, layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
-  for (const region of new RaftWords(memory).regions) region.forgetData();
+  for (const region of new SharedRaftState(memory).regions) region.forgetData();
   return memory;
 }
 
@@ -124,13 +124,13 @@ export function createRaftMemory(shards: number): RaftMemory {
  * Creates the Raft memory for the shards of `shared`, and sets STATE.asksPlacement so that the region gate checks every
  * command, because this node leads no region yet.
  */
-export function closedRaftMemory(shared: SharedMemory): RaftMemory {
+export function createGatedRaftMemory(shared: SharedMemory): RaftMemory {
   new Int32Array(shared.process)[PROCESS.state] |= STATE.asksPlacement;
   return createRaftMemory(shared.shards.length);
 }
 
 /** A thread's view of the shared state of one region: its mode, status, read tickets and description. */
-export class RegionWords {
+export class SharedRegionState {
   readonly number: number;
   /** The status words, indexed by STATUS. */
   readonly status: Float64Array;
@@ -208,7 +208,7 @@ export class RegionWords {
    */
   followersWith(index: number): number {
     const { status } = this;
-    status[COPIES_ASKED] = 1;
+    status[ACKS_REQUESTED] = 1;
     return status.subarray(FOLLOWERS + 1, FOLLOWERS + 1 + status[FOLLOWERS]).filter((match) => match >= index).length;
   }
 
@@ -225,9 +225,9 @@ export class RegionWords {
   }
 
   /** Returns true if `followersWith` has been called since the last call of this method. */
-  takeCopiesAsked(): boolean {
-    if (this.status[COPIES_ASKED] === 0) return false;
-    this.status[COPIES_ASKED] = 0;
+  takeAcksRequested(): boolean {
+    if (this.status[ACKS_REQUESTED] === 0) return false;
+    this.status[ACKS_REQUESTED] = 0;
     return true;
   }
 
@@ -263,15 +263,15 @@ export class RegionWords {
 }
 
 /** A thread's view of RaftMemory: the regions, the region of each shard, and the information about this node. */
-export class RaftWords {
+export class SharedRaftState {
   /** All regions by number, including those that do not exist yet. */
-  readonly regions: readonly RegionWords[];
+  readonly regions: readonly SharedRegionState[];
   readonly regionOfShard: Int32Array;
-  readonly node: SharedJson<NodeFacts>;
+  readonly node: SharedJson<RaftNodeInfo>;
   private readonly layout: Int32Array;
 
   constructor(memory: RaftMemory) {
-    this.regions = memory.descriptions.map((_, number) => new RegionWords(memory, number));
+    this.regions = memory.descriptions.map((_, number) => new SharedRegionState(memory, number));
     this.node = new SharedJson(memory.node);
     this.layout = new Int32Array(memory.layout);
     this.regionOfShard = this.layout.subarray(1);
@@ -282,7 +282,7 @@ export class RaftWords {
     return this.layout[0];
   }
 
-  regionOf(shard: number): RegionWords {
+  regionOf(shard: number): SharedRegionState {
     return this.regions[this.regionOfShard[shard]];
   }
 

@@ -6,9 +6,9 @@ import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
 import type { SlotRange, Topology, TopologyNode } from '../../storage/shard/topology.ts';
 import type { NodeId } from './core/raft-types.ts';
 import { isReachable, leaderOf, membersOf, nodeName, ownId, termSum } from './group-view.ts';
-import { type RaftWords, STATUS } from './raft-memory.ts';
+import { type SharedRaftState, STATUS } from './raft-memory.ts';
 
-function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
+function slotsByLeader(raft: SharedRaftState): Map<NodeId, SlotRange[]> {
   const leaders = Array.from(raft.regionOfShard, (region) => raft.regions[region].status[STATUS.leader]);
   const ranges = new Map(leaders.map((leader): [NodeId, SlotRange[]] => [leader, []]));
   for (let slot = 0; slot < SLOTS; slot++) {
@@ -24,7 +24,7 @@ function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
  * Returns the topology with this node listed first. `ownPort` is used while this node is not a member yet. `isTls` is
  * true if the members' ports are TLS ports.
  */
-export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
+export function raftTopology(raft: SharedRaftState, ownPort: number, isTls: boolean): Topology {
   const members = membersOf(raft);
   const myself = members.find(({ id }) => id === ownId(raft)) ?? {
     id: ownId(raft),

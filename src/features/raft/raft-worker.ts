@@ -12,7 +12,7 @@ import { RaftPlacement } from './data/raft-placement.ts';
 import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
-import { RaftWords, READ_MODE } from './raft-memory.ts';
+import { SharedRaftState, READ_MODE } from './raft-memory.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import { linesOf } from './users/user-lines.ts';
 
@@ -24,7 +24,7 @@ const STOP_TIMEOUT_MS = 500;
  */
 export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   const { settings, control } = worker;
-  const raft = new RaftWords(worker.start.features.raft!);
+  const raft = new SharedRaftState(worker.start.features.raft!);
   const placement = new RaftPlacement(raft, worker.engine);
   const relay = (placement.relay = new CommandRelay(worker, placement.gate));
   worker.outbox.commitWait = quorumWaits(worker, raft);
@@ -68,7 +68,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   };
 }
 
-function quorumWaits({ host, durability, executor, server }: WorkerThread, raft: RaftWords): QuorumWaits {
+function quorumWaits({ host, durability, executor, server }: WorkerThread, raft: SharedRaftState): QuorumWaits {
   return new QuorumWaits({
     raft,
     journals: durability.journals,

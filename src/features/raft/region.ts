@@ -150,7 +150,7 @@ export class Region implements DriverContext {
 
   receive(message: Message): void {
     try {
-      this.stale.hear(message);
+      this.stale.observe(message);
       if (message.kind !== 'stored') this.core.receive(message, this.host.nowMs());
     } catch (error) {
       this.fail(error as Error);
@@ -324,11 +324,11 @@ export class Region implements DriverContext {
   }
 
   private findTask(leadership: Leadership, nowMs: number): void {
-    const { applicant } = leadership;
+    const { transferRequester: applicant } = leadership;
     const learner = leadership.caughtUpLearner(nowMs);
     const stale = this.stale.next(leadership, nowMs);
-    leadership.applicant = NOBODY;
-    if (this.disks.isWorse(leadership, nowMs)) {
+    leadership.transferRequester = NOBODY;
+    if (this.disks.requiresTransfer(leadership, nowMs)) {
       this.handOver(NOBODY, () => {
         if (this.core.leadership === leadership) this.core.stepDown(this.host.nowMs());
       });

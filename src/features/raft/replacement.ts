@@ -22,7 +22,7 @@ function mayReturnElsewhere({ host }: NodeAddress, peers: readonly string[], tak
  * identify a voter: an orchestrator may have reassigned it from a member that is only temporarily down. `applicants`
  * contains the list entries at which other new nodes are waiting to join.
  */
-export function formerSelves(
+export function findReplacedMembers(
   others: readonly Member[],
   address: NodeAddress,
   peers: readonly string[],

@@ -98,11 +98,11 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
       options.ip = value;
       return null;
     case 'capa':
-      options.takesMarkedEnd ||= word === 'eof';
-      options.takesNewId ||= word === 'psync2';
+      options.supportsEofMarker ||= word === 'eof';
+      options.supportsPsync2 ||= word === 'psync2';
       options.isSkein ||= word === 'skein';
-      options.takesDialect ||= word === 'dialect';
-      options.takesOrigin ||= word === 'origin';
+      options.supportsDialect ||= word === 'dialect';
+      options.supportsOrigin ||= word === 'origin';
       // Redis does not announce its version, but only Redis 8.0 and later offer a separate RDB channel.
       if (word === 'rdb-channel-repl') options.dialect = 'redis-8';
       return null;

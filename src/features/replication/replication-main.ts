@@ -1,6 +1,6 @@
 /** Replication on the main thread: the role, full synchronizations and failovers. */
 
-import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
+import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import { oneReply } from '../../server/main/acceptor-failures.ts';
@@ -45,7 +45,7 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
     stream,
     supervisor,
     counters: acceptor.counters.own(acceptor.counters.threads - 1),
-    dataKeeper: () => acceptor.dataKeeper,
+    durabilityProvider: () => acceptor.durabilityProvider,
   });
   const shutdownWait = new ShutdownWait({ host, settings, log, stream, clientPause });
   const main = (acceptor.features.replication = { role, replicaWatch, fullSyncs, failover });
@@ -54,7 +54,7 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
     recoverable: { failover: oneReply },
     tasks: periodicTasks(acceptor, main),
     async beforeLoad() {
-      if (acceptor.dataKeeper !== undefined) stream.beginStandby(newHistoryId());
+      if (acceptor.durabilityProvider !== undefined) stream.beginStandby(newHistoryId());
     },
     async afterLoad() {
       await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
@@ -65,13 +65,13 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
       if (settings.text('replicaof') !== '' || stream.applyError.exists) await role.follow();
     },
     onLeadChange: (leads) => changeLead(acceptor, fullSyncs, leads),
-    onSnapshotDemand: () => fullSyncs.giveWay(),
+    onSnapshotDemand: () => fullSyncs.yieldToRaftSnapshot(),
     // Keep all workers during a full sync: a worker may still be sent the descriptor of a snapshot file, which it must
     // close.
     mayEndWorkers: () => !fullSyncs.isRunning,
     // A Raft leader does not wait for its replicas: it must transfer leadership without a long pause, and they get the
     // remaining changes from the next leader.
-    drain: async () => acceptor.dataKeeper !== undefined || shutdownWait.wait(),
+    drain: async () => acceptor.durabilityProvider !== undefined || shutdownWait.wait(),
     interruptDrain: (how) => shutdownWait.interrupt(how),
     cancelStop: () => shutdownWait.release(),
     afterStop: () => saveHistory(acceptor),
@@ -95,7 +95,7 @@ function changeLead({ settings, access, stream }: Acceptor, fullSyncs: FullSyncs
 function messageHandlers(
   acceptor: Acceptor,
   { role, replicaWatch, fullSyncs, failover }: ReplicationMain,
-): MessageHandlers<SyncFromWorker | (ReplicationRequest & Asker)> {
+): MessageHandlers<SyncFromWorker | (ReplicationRequest & Requester)> {
   return {
     'full-sync': ({ replica }) => fullSyncs.add(replica),
     replicate: () => role.follow(),

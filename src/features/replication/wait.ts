@@ -59,7 +59,7 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const answer = (to: ReplyWriter): void => to.integer(replication.replicas.countAcked(offset));
   const isDone = (): boolean => replication.replicas.countAcked(offset) >= replicas;
   if (isDone() || session.isExecuting) return answer(reply);
-  replication.askFor(offset);
+  replication.requestAck(offset);
   blocked.blockUntil(session, args, timeoutMs, answer, { positions: [], areDurable: isDone }, reply);
 }
 
@@ -81,6 +81,6 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   };
   const areDurable = (): boolean => (local === 0 || areSynced(journals, positions)) && synced() >= replicas;
   if (areDurable() || session.isExecuting) return answer(reply);
-  if (replicas > 0) replication.askFor(offset);
+  if (replicas > 0) replication.requestAck(offset);
   session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions, areDurable }, reply);
 }

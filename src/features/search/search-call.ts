@@ -17,7 +17,7 @@ import { catalogOf } from './definitions/catalog.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { checkRights } from './index-rights.ts';
 import { SearchError, shown } from './search-error.ts';
-import { textsOf, Words } from './words.ts';
+import { textsOf, ArgumentCursor } from './argument-cursor.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 
@@ -33,7 +33,7 @@ export class SearchCall {
   readonly ctx: CommandContext;
   readonly budget: Budget;
   /** The arguments after the index name. */
-  readonly words: Words;
+  readonly words: ArgumentCursor;
   readonly index: IndexDefinition;
   /** The id of the index definition (CatalogEntry.id). */
   readonly id: number;
@@ -46,7 +46,7 @@ export class SearchCall {
   /** The time that counts towards TIMEOUT: the call's own work, excluding waits for latches and for the index build. */
   spentMs = 0;
 
-  constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
+  constructor(ctx: CommandContext, words: ArgumentCursor, index: IndexDefinition, id: number, uptimeMs: () => number) {
     this.ctx = ctx;
     this.budget = ctx.budget;
     this.words = words;
@@ -125,7 +125,7 @@ export function queryHandlers(
       if (typeof call === 'string') reply.error(call);
       else if (call instanceof CommandError) call.writeTo(reply);
       else if (!call.isCurrent) reply.error(REPLACED);
-      else if (call.reply.isCut) reply.cut(call.reply.pos);
+      else if (call.reply.isTruncated) reply.truncate(call.reply.pos);
       else reply.raw(call.reply.buf, 0, call.reply.pos);
     }),
     runInView: (_ctx, _args, reply) => reply.error('SNAPSHOT A connection with a snapshot cannot read an index'),
@@ -151,7 +151,7 @@ function* querySteps(
       const entry = db === 0 ? catalogOf(ctx.scripting!.store).find(texts[1]) : undefined;
       if (entry === undefined) return unknown(shown(texts[1]));
       checkRights(session, args, entry.index);
-      const call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
+      const call = new SearchCall(ctx, new ArgumentCursor(texts, 2), entry.index, entry.id, () => server.uptimeMs());
       call.reply.resp = resp;
       call.reply.max = budget.maxReplyBytes;
       yield* query(call);

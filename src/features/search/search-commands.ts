@@ -55,7 +55,7 @@ const ALIAS = text('alias');
 const DANGEROUS = ['search', 'dangerous'];
 const ADMIN = ['search', 'admin'];
 
-function definer(
+function definitionCommand(
   name: string,
   arity: number,
   flags: FlagName[],
@@ -118,13 +118,13 @@ function cursorCommand(
 }
 
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
-  definer('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
+  definitionCommand('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
     steps: createSteps,
   }),
-  definer('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
+  definitionCommand('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
     ...[INDEX, token('SCHEMA'), token('ADD'), FIELDS],
   ]),
-  definer(
+  definitionCommand(
     'ft.dropindex',
     -2,
     [],
@@ -138,9 +138,9 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       complexity: 'O(1); with DD O(N) for N documents, in steps',
     },
   ),
-  definer('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
-  definer('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [ALIAS, INDEX]),
-  definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
+  definitionCommand('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
+  definitionCommand('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [ALIAS, INDEX]),
+  definitionCommand('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
     summary: 'Returns the names of all indexes, or the commands that create them.',
     complexity: 'O(N) for N indexes',

@@ -3,7 +3,7 @@ import type { Feature } from '../../server/main/feature.ts';
 import { isFilling } from './index/shard-indexes.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';
 import { SEARCH_SETTINGS } from './search-settings.ts';
-import { searchPart } from './search-upkeep.ts';
+import { searchPart } from './search-maintenance.ts';
 import { SUGGESTION_COMMANDS } from './suggestions/suggestion-commands.ts';
 import { SUGGESTIONS_TYPE } from './suggestions/suggestions-type.ts';
 

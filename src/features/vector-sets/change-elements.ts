@@ -15,14 +15,14 @@ import {
   INVALID_VECTOR,
   inputMismatch,
   integerIn,
-  MAX_EFFORT,
+  MAX_EF,
   openSet,
   VectorSetError,
   vectorArgument,
   viewOf,
   wrongArity,
 } from './set-access.ts';
-import { encode, LINKS, project, type Quantization, type Shape, USUAL_EFFORT } from './stored-vector.ts';
+import { encode, M_OPTION, project, type Quantization, type Shape, DEFAULT_EF } from './stored-vector.ts';
 import { MAX_TEXT_BYTES, ROOT, TYPE_VECTOR_SET, vectorSetsOf } from './vector-sets.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['vadd', 'vrem', 'vsetattr']);
@@ -35,7 +35,7 @@ interface Addition {
   readonly vector: Float64Array;
   readonly name: Buffer;
   readonly attributes: Buffer | null;
-  readonly effort: number;
+  readonly efConstruction: number;
 }
 
 function textArgument(args: Args, arg: number): Buffer {
@@ -50,33 +50,33 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
   if (reduced > vector.length) throw new VectorSetError(INVALID_VECTOR);
   if (next === args.count) throw wrongArity('VADD');
   let quantization: Quantization = 'int8';
-  let links: number = LINKS.usual;
+  let m: number = M_OPTION.usual;
   let attributes: Buffer | null = null;
-  let effort: number = USUAL_EFFORT.link;
+  let efConstruction: number = DEFAULT_EF.construction;
   for (let arg = next + 1; arg < args.count; arg++) {
     const takes = (word: string): boolean => arg + 1 < args.count && args.equalsIgnoreCase(arg, word);
     if (args.equalsIgnoreCase(arg, 'noquant')) quantization = 'f32';
     else if (args.equalsIgnoreCase(arg, 'q8')) quantization = 'int8';
     else if (args.equalsIgnoreCase(arg, 'bin')) quantization = 'bin';
-    else if (takes('m')) links = integerIn(args, ++arg, LINKS.min, LINKS.max, 'ERR invalid M');
+    else if (takes('m')) m = integerIn(args, ++arg, M_OPTION.min, M_OPTION.max, 'ERR invalid M');
     else if (takes('setattr')) attributes = textArgument(args, ++arg);
-    else if (takes('ef')) effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    else if (takes('ef')) efConstruction = integerIn(args, ++arg, 1, MAX_EF, 'ERR invalid EF');
     // CAS asks Redis to search for the element's neighbors in the background. Skein always does that, so CAS is
     // ignored.
     else if (!args.equalsIgnoreCase(arg, 'cas')) throw new VectorSetError('ERR invalid option after element');
   }
   const inputDimensions = reduced === 0 ? 0 : vector.length;
-  const shape: Shape = { dimensions: reduced || vector.length, inputDimensions, quantization, links };
-  return { shape, vector, name: textArgument(args, next), attributes, effort };
+  const shape: Shape = { dimensions: reduced || vector.length, inputDimensions, quantization, m };
+  return { shape, vector, name: textArgument(args, next), attributes, efConstruction };
 }
 
 function checkShape(
   { shape: asked, vector }: Addition,
-  { dimensions, inputDimensions, quantization, links }: Shape,
+  { dimensions, inputDimensions, quantization, m }: Shape,
 ): void {
   if (asked.quantization !== quantization)
     throw new VectorSetError('ERR asked quantization mismatch with existing vector set');
-  if (asked.links !== links) throw new VectorSetError('ERR asked M value mismatch with existing vector set');
+  if (asked.m !== m) throw new VectorSetError('ERR asked M value mismatch with existing vector set');
   if (inputDimensions === 0) {
     if (vector.length !== dimensions) throw dimensionMismatch(vector.length, dimensions);
     if (asked.inputDimensions !== 0)
@@ -100,7 +100,7 @@ export function vadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!ctx.reserve(growth + args.length(1) + SLACK_BYTES)) throw new VectorSetError(ERR.OOM);
 
   const root = set?.root ?? sets.create(shape);
-  sets.rows.setEffort(sets.word(root, ROOT.rows), addition.effort);
+  sets.rows.setEfConstruction(sets.word(root, ROOT.rows), addition.efConstruction);
   const old = sets.find(root, name);
   if (old !== 0) sets.setVector(root, old, stored);
   const element = old || sets.add(root, name, stored);

@@ -1,6 +1,6 @@
 /** The commands that read a vector set without a search. */
 
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawRepeatedly, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
@@ -23,7 +23,7 @@ const ANY = Number.POSITIVE_INFINITY;
  * Up to this many distinct random elements are drawn by rejection sampling. For more, an array of all elements is
  * shuffled.
  */
-const MAX_FEW = 65536;
+const MAX_SAMPLED = 65536;
 
 const readSet = (ctx: CommandContext): OpenSet | null => openSet(ctx, ctx.findRead(1));
 
@@ -78,7 +78,7 @@ export function vinfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
   // `vset-uid` and `hnsw-max-node-uid` are ids that Redis assigns to its sets and nodes. They are reported as 0 because
   // clients expect the fields.
   const numbers = Object.entries({
-    'hnsw-m': shape.links,
+    'hnsw-m': shape.m,
     'vector-dim': shape.dimensions,
     'projection-input-dim': shape.inputDimensions,
     size: sets.count(root),
@@ -120,7 +120,7 @@ export function vrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
 /** Returns `count` distinct elements, in random order. */
 function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: number): Iterable<number> {
   const size = sets.count(root);
-  if (count <= MAX_FEW && count * 4 <= size) {
+  if (count <= MAX_SAMPLED && count * 4 <= size) {
     const drawn = new Set<number>();
     while (drawn.size < count) drawn.add(sets.elementAt(root, randomBelow(ctx, size)));
     return drawn;

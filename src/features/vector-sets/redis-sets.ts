@@ -13,7 +13,7 @@ import {
   expectPart,
   readNumberPart,
   readStringPart,
-  refuseModuleValue,
+  throwUnsupportedModuleValue,
 } from '../../storage/keyspace/rdb/module-values.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
@@ -21,7 +21,7 @@ import { MAX_DIMENSIONS } from '../vectors/distances.ts';
 import {
   decode,
   encode,
-  LINKS,
+  M_OPTION,
   NUMBERS_AT,
   QUANTIZATIONS,
   RANGE_AT,
@@ -49,16 +49,16 @@ function check(isValid: boolean, what: string): void {
  */
 export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [dimensions, count, options, flags] = Array.from({ length: 4 }, () => readNumberPart(from));
-  const [quantization, links] = [QUANTIZATIONS[options % 256], Math.floor(options / 256)];
+  const [quantization, m] = [QUANTIZATIONS[options % 256], Math.floor(options / 256)];
   if (quantization === undefined || flags > FLAG.projection + FLAG.attributes)
-    refuseModuleValue(REDIS_SET_ID, 'a vector set uses options that Redis 8.8 does not support');
+    throwUnsupportedModuleValue(REDIS_SET_ID, 'a vector set uses options that Redis 8.8 does not support');
   const hasProjection = (flags & FLAG.projection) !== 0;
   const widest = hasProjection ? readNumberPart(from) : dimensions;
   check(dimensions > 0 && dimensions <= widest && widest <= MAX_DIMENSIONS, 'invalid dimensions');
-  check(links >= LINKS.min && links <= LINKS.max, 'invalid options');
-  const shape: Shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, links };
+  check(m >= M_OPTION.min && m <= M_OPTION.max, 'invalid options');
+  const shape: Shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, m };
   if (hasProjection && !(yield* readsUsualMatrix(from, shape)))
-    refuseModuleValue(REDIS_SET_ID, 'a vector set uses a different projection matrix for REDUCE than Redis 8.8');
+    throwUnsupportedModuleValue(REDIS_SET_ID, 'a vector set uses a different projection matrix for REDUCE than Redis 8.8');
   const sets = vectorSetsOf(sink.ks);
   sink.reserve(sets.growthBytes(0, shape, 0));
   const root = sets.create(shape);

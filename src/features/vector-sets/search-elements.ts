@@ -14,7 +14,7 @@ import {
   findElement,
   inputMismatch,
   integerIn,
-  MAX_EFFORT,
+  MAX_EF,
   type OpenSet,
   openSet,
   VectorSetError,
@@ -22,10 +22,10 @@ import {
   wrongArity,
 } from './set-access.ts';
 import { distanceTo, type SearchRequest, type SimilaritySearch } from './similarity-search.ts';
-import { decode, embedding, encode, project, type Shape, USUAL_EFFORT } from './stored-vector.ts';
+import { decode, embedding, encode, project, type Shape, DEFAULT_EF } from './stored-vector.ts';
 import { ELEMENT } from './vector-sets.ts';
 
-const USUAL_COUNT = 10;
+const DEFAULT_COUNT = 10;
 const ANY = Number.POSITIVE_INFINITY;
 /** The heap memory that a search needs for each byte of its FILTER expression. */
 const HEAP_PER_FILTER_BYTE = 32;
@@ -61,8 +61,8 @@ function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
   const shape = set.sets.shape(set.root);
   const { vector, next } = queryArgument(ctx, set, shape);
   const request = {
-    count: USUAL_COUNT,
-    effort: USUAL_EFFORT.search as number,
+    count: DEFAULT_COUNT,
+    ef: DEFAULT_EF.search as number,
     maxDistance: ANY,
     filter: null as Filter | null,
     withScores: false,
@@ -77,14 +77,14 @@ function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
     else if (takes('count')) request.count = integerIn(args, ++arg, 1, ANY, 'ERR invalid COUNT');
     else if (takes('filter')) request.filter = filterArgument(ctx, ++arg);
     else if (takes('epsilon')) request.maxDistance = 2 * epsilonArgument(args, ++arg);
-    else if (takes('ef')) request.effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    else if (takes('ef')) request.ef = integerIn(args, ++arg, 1, MAX_EF, 'ERR invalid EF');
     else if (is('truth')) isExact = true;
     // FILTER-EF limits how long Redis searches before it returns too few results. Skein never stops early, so the value
     // is only validated.
     else if (takes('filter-ef')) integerIn(args, ++arg, 1, ANY, 'ERR invalid FILTER-EF');
     else if (!is('nothread')) throw new VectorSetError('ERR syntax error in VSIM command');
   }
-  return { ...request, effort: isExact ? EXACT : request.effort, stored: encode(shape, vector) };
+  return { ...request, ef: isExact ? EXACT : request.ef, stored: encode(shape, vector) };
 }
 
 function epsilonArgument(args: Args, arg: number): number {
@@ -132,12 +132,12 @@ function graphWith({ sets, root }: OpenSet, element: number): OpenGraph | null {
 }
 
 /** Returns the request for an exact search for the M nearest neighbors of an existing element. */
-function readNeighbours({ args }: CommandContext, set: OpenSet): SearchRequest {
+function readNeighbors({ args }: CommandContext, set: OpenSet): SearchRequest {
   const element = findElement(set, args, 2);
   return {
     stored: set.sets.stored(set.root, element),
-    count: set.sets.shape(set.root).links,
-    effort: EXACT,
+    count: set.sets.shape(set.root).m,
+    ef: EXACT,
     maxDistance: ANY,
     filter: null,
     withScores: args.count > 3,
@@ -149,7 +149,7 @@ function readNeighbours({ args }: CommandContext, set: OpenSet): SearchRequest {
 export const vlinksSteps = (ctx: CommandContext): Steps<unknown> =>
   searchSteps(ctx, (_, set) => {
     const element = findElement(set, ctx.args, 2);
-    return element === 0 || graphWith(set, element) !== null ? null : readNeighbours(ctx, set);
+    return element === 0 || graphWith(set, element) !== null ? null : readNeighbors(ctx, set);
   });
 
 /** Replies with the element's neighbors in each layer, highest layer first. */
@@ -189,7 +189,7 @@ export function vlinks(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (set === null || element === 0) return reply.null();
   const graph = graphWith(set, element);
   if (graph !== null) return replyLinks(set, graph, element, args.count > 3, reply);
-  const search = finishedSearch(ctx, set, readNeighbours);
+  const search = finishedSearch(ctx, set, readNeighbors);
   reply.array(1);
   replyHits(search, reply);
 }

@@ -5,8 +5,8 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
-import { inOnePiece, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
-import { Pace } from '../vectors/pace.ts';
+import { runToCompletion, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
+import { TimeSlice } from '../vectors/time-slice.ts';
 import { type OpenSet, openSet } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
 import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
@@ -16,7 +16,7 @@ const STEP_MICROS = 400;
  * A search restarts when its key has been overwritten with another set. After this many attempts the handler runs the
  * search without releasing the latch, which guarantees termination.
  */
-const MAX_BEGINNINGS = 4;
+const MAX_ATTEMPTS = 4;
 
 /**
  * Parses the arguments of the running command. Returns null if no search is needed. Throws a CommandError for invalid
@@ -65,13 +65,13 @@ function* searchSet(
     // A step ends early when another thread wants the latch. The following step does not, so that writes cannot starve
     // the search.
     let hasGivenWay = false;
-    const givesWay = (): boolean => (hasGivenWay ||= ctx.isLatchSought?.() === true);
-    const nextPace = (): Pace => {
-      const pace = new Pace(STEP_MICROS, hasGivenWay ? null : givesWay);
+    const givesWay = (): boolean => (hasGivenWay ||= ctx.isLatchContended?.() === true);
+    const nextTimeSlice = (): TimeSlice => {
+      const timeSlice = new TimeSlice(STEP_MICROS, hasGivenWay ? null : givesWay);
       hasGivenWay = false;
-      return pace;
+      return timeSlice;
     };
-    for (let set: OpenSet | null = first; !search.searchStep(set, nextPace()); ) {
+    for (let set: OpenSet | null = first; !search.searchStep(set, nextTimeSlice()); ) {
       yield ctx.shardOfArg[1];
       set = lookUp();
       if (set === null || identityOf(set) !== identity) return null;
@@ -89,7 +89,7 @@ function* searchSet(
  * too often. A CommandError is not thrown, but stored in the outcome for `finishedSearch`.
  */
 export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): Steps<Outcome | null> {
-  for (let beginnings = 0; beginnings < MAX_BEGINNINGS; beginnings++) {
+  for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
     yield ctx.shardOfArg[1];
     const set = peekSet(ctx);
     if (set === null) return null;
@@ -120,7 +120,7 @@ export function finishedSearch(
 ): SimilaritySearch {
   const { found } =
     usableOutcome(ctx, set) ??
-    inOnePiece(
+    runToCompletion(
       ctx,
       searchSet(ctx, set, () => set, readRequest),
     )!;

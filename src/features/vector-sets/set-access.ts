@@ -12,7 +12,7 @@ import { TYPE_VECTOR_SET, type VectorSets, vectorSetsOf } from './vector-sets.ts
 export class VectorSetError extends CommandError {}
 
 export const INVALID_VECTOR = 'ERR invalid vector specification';
-export const MAX_EFFORT = 1_000_000;
+export const MAX_EF = 1_000_000;
 
 export interface OpenSet {
   readonly sets: VectorSets;

@@ -6,7 +6,7 @@
 import type { Budget } from '../../engine/api/budget.ts';
 import { product } from '../vectors/distances.ts';
 import { Nearest } from '../vectors/nearest.ts';
-import type { Pace } from '../vectors/pace.ts';
+import type { TimeSlice } from '../vectors/time-slice.ts';
 import { type SearchVisitor, VectorSearch } from '../vectors/vector-search.ts';
 import type { Filter } from './filter.ts';
 import type { OpenSet } from './set-access.ts';
@@ -29,7 +29,7 @@ export interface SearchRequest {
   readonly stored: Buffer;
   readonly count: number;
   /** HNSW's ef (the option EF), or EXACT for a scan of all elements. */
-  readonly effort: number;
+  readonly ef: number;
   /** The maximum distance of a hit. A distance is 2 × (1 - score). */
   readonly maxDistance: number;
   readonly filter: Filter | null;
@@ -86,14 +86,14 @@ export class SimilaritySearch implements SearchVisitor {
     this.shape = set.sets.shape(set.root);
     this.query = new Float64Array(this.shape.dimensions);
     decode(this.shape, request.stored, 0, this.query);
-    this.search = new VectorSearch('IP', this.query, { effort: request.effort, budget });
+    this.search = new VectorSearch('IP', this.query, { ef: request.ef, budget });
     this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
   }
 
   /** Returns true after the last step. Throws a CommandError if the hits or the filter exceed a limit of the budget. */
-  searchStep(set: OpenSet, pace: Pace): boolean {
+  searchStep(set: OpenSet, timeSlice: TimeSlice): boolean {
     this.set = set;
-    return this.search.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), pace, this);
+    return this.search.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), timeSlice, this);
   }
 
   /**

@@ -29,12 +29,12 @@ export interface Shape {
   /**
    * HNSW's M (the option M): the maximum number of neighbors of an element in each upper layer. Layer 0 allows 2 × M.
    */
-  readonly links: number;
+  readonly m: number;
 }
 
-export const LINKS = { min: 4, usual: 16, max: 4096 } as const;
+export const M_OPTION = { min: 4, usual: 16, max: 4096 } as const;
 /** The defaults of the option EF: efConstruction for VADD, and ef for VSIM. */
-export const USUAL_EFFORT = { link: 200, search: 100 } as const;
+export const DEFAULT_EF = { construction: 200, search: 100 } as const;
 
 /** Returns the size of a stored vector in bytes, including the norm and the range before its components. */
 export function storedBytes({ dimensions, quantization }: Shape): number {

@@ -35,7 +35,7 @@ const VECTOR_FORMS: CommandDocArgument[] = [
   { ...text('fp32'), token: 'FP32', display: 'blob' },
   { ...block('values', integer('num'), several(double('value'))), token: 'VALUES' },
 ];
-const EFFORT = option('EF', integer('ef'));
+const EF_OPTION = option('EF', integer('ef'));
 const LOOK_UP = 'O(log N) for N elements';
 
 type Details = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
@@ -65,7 +65,7 @@ const VADD_ARGUMENTS = [
   ELEMENT,
   optionalToken('CAS'),
   optional(oneOf('quantization', token('NOQUANT'), token('Q8'), token('BIN'))),
-  EFFORT,
+  EF_OPTION,
   option('SETATTR', text('attributes')),
   option('M', integer('links')),
 ];
@@ -76,7 +76,7 @@ const VSIM_ARGUMENTS = [
   optionalToken('WITHATTRIBS'),
   COUNT_OPTION,
   option('EPSILON', double('epsilon')),
-  EFFORT,
+  EF_OPTION,
   option('FILTER', text('expression')),
   option('FILTER-EF', integer('filter-ef')),
   optionalToken('TRUTH'),

@@ -19,7 +19,7 @@ import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
 import { openCodes } from '../vectors/vector-rows.ts';
 import { REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
-import { decode, LINKS, NUMBERS_AT, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import { decode, M_OPTION, NUMBERS_AT, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
 import {
   ATTRIBUTES_HEADER_BYTES,
   ELEMENT,
@@ -32,7 +32,7 @@ import {
 } from './vector-sets.ts';
 
 const MODULE_ID = moduleId('SkeinVect', 1);
-const SAVED_WORDS = [ROOT.dimensions, ROOT.inputDimensions, ROOT.quantization, ROOT.links];
+const SAVED_WORDS = [ROOT.dimensions, ROOT.inputDimensions, ROOT.quantization, ROOT.m];
 /** In the budget of a snapshot step, this many bytes count as one element of other types. */
 const BYTES_PER_ELEMENT = 512;
 /** An upper bound for the norm of a float32 vector, even after a projection. */
@@ -111,14 +111,14 @@ function check(isValid: boolean, what: string): void {
 }
 
 function readShape(from: RdbReader): Shape {
-  const [dimensions, inputDimensions, quantization, links] = SAVED_WORDS.map(() => {
+  const [dimensions, inputDimensions, quantization, m] = SAVED_WORDS.map(() => {
     check(from.length() === MODULE_PART.unsigned, 'an invalid header');
     return from.length();
   });
   const widest = inputDimensions || dimensions;
   check(dimensions > 0 && dimensions <= widest && widest <= MAX_DIMENSIONS, 'invalid dimensions');
-  check(quantization < QUANTIZATIONS.length && links >= LINKS.min && links <= LINKS.max, 'invalid options');
-  return { dimensions, inputDimensions, quantization: QUANTIZATIONS[quantization], links };
+  check(quantization < QUANTIZATIONS.length && m >= M_OPTION.min && m <= M_OPTION.max, 'invalid options');
+  return { dimensions, inputDimensions, quantization: QUANTIZATIONS[quantization], m };
 }
 
 /**

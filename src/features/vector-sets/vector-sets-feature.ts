@@ -1,6 +1,6 @@
 /** The vector sets feature, which provides the V commands of Redis 8. */
 import type { Feature } from '../../server/main/feature.ts';
-import { graphUpkeep } from '../vectors/graph-upkeep.ts';
+import { graphMaintenance } from '../vectors/graph-maintenance.ts';
 import { VECTOR_SET_COMMANDS } from './vector-set-commands.ts';
 import { VECTOR_SET_TYPE } from './vector-set-type.ts';
 
@@ -16,5 +16,5 @@ export const VECTOR_SETS: Feature = {
       return {};
     },
   }),
-  worker: async (worker) => graphUpkeep(worker, 'vector sets', (ks) => ks.arena),
+  worker: async (worker) => graphMaintenance(worker, 'vector sets', (ks) => ks.arena),
 };

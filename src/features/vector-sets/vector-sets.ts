@@ -33,7 +33,7 @@ import {
   scratchVector,
   stepOf,
   storedBytes,
-  USUAL_EFFORT,
+  DEFAULT_EF,
 } from './stored-vector.ts';
 
 export const TYPE_VECTOR_SET = 10;
@@ -44,7 +44,7 @@ export const ROOT = {
   dimensions: 0,
   inputDimensions: 1,
   quantization: 2,
-  links: 3,
+  m: 3,
   /** The number of bytes of the stored vector that are in the element's block. */
   storedBytes: 4,
   names: 5,
@@ -108,7 +108,7 @@ export class VectorSets implements ValueKind, TieBreak {
       dimensions: this.word(root, ROOT.dimensions),
       inputDimensions: this.word(root, ROOT.inputDimensions),
       quantization: QUANTIZATIONS[this.word(root, ROOT.quantization)],
-      links: this.word(root, ROOT.links),
+      m: this.word(root, ROOT.m),
     };
   }
 
@@ -203,7 +203,7 @@ export class VectorSets implements ValueKind, TieBreak {
     const element = ELEMENT_HEADER_BYTES + ownBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
     const owners = root !== 0 && row < this.ownerSlots(root) ? 0 : ownersBytesFor(row);
     const creation = root === 0 ? ROOT_BYTES + VectorRows.createBytes(shape.dimensions) : 0;
-    const rows = this.rows.growthBytes(root && this.word(root, ROOT.rows), shape.dimensions, shape.links, row);
+    const rows = this.rows.growthBytes(root && this.word(root, ROOT.rows), shape.dimensions, shape.m, row);
     return creation + element + owners + this.tree.growthBytes(1) + rows;
   }
 
@@ -212,7 +212,7 @@ export class VectorSets implements ValueKind, TieBreak {
     this.setWord(root, ROOT.dimensions, shape.dimensions);
     this.setWord(root, ROOT.inputDimensions, shape.inputDimensions);
     this.setWord(root, ROOT.quantization, QUANTIZATIONS.indexOf(shape.quantization));
-    this.setWord(root, ROOT.links, shape.links);
+    this.setWord(root, ROOT.m, shape.m);
     this.setWord(root, ROOT.storedBytes, ownBytes(shape));
     this.setWord(root, ROOT.names, this.tree.create());
     // Uses the metric IP, not COSINE: the stored vectors are already normalized, and normalizing them again after
@@ -220,7 +220,7 @@ export class VectorSets implements ValueKind, TieBreak {
     this.setWord(
       root,
       ROOT.rows,
-      this.rows.create(shape.dimensions, 'IP', { links: shape.links, effort: USUAL_EFFORT.link }),
+      this.rows.create(shape.dimensions, 'IP', { m: shape.m, efConstruction: DEFAULT_EF.construction }),
     );
     this.setWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
     this.setWord(root, ROOT.thread, threadId);
@@ -323,7 +323,7 @@ export class VectorSets implements ValueKind, TieBreak {
       mover.moveAt(element, ELEMENT.attributes);
       return element;
     };
-    return mover.inTurn(
+    return mover.inSequence(
       () => mover.moveTree(this.tree, mover.moveAt(root, ROOT.names), moveElement),
       () => this.rows.defragment(mover.moveAt(root, ROOT.rows), mover),
     );

@@ -38,8 +38,8 @@ export const GRAPH = {
   /** The root of the graph's row table, or 0 after the graph was removed from the arena's list. */
   table: 4,
   /** HNSW's M and efConstruction. */
-  links: 5,
-  effort: 6,
+  m: 5,
+  efConstruction: 6,
   directory: 7,
   /** The highest group number that was ever used, plus 1. */
   groups: 8,
@@ -100,14 +100,14 @@ export const ALL_ROWS = 0xffff;
 export const MIN_GRAPH_ROWS = 1024;
 export const MAX_LEVEL = 6;
 /** M and efConstruction are clamped to these values, which bounds the time and the memory for one row. */
-export const MAX_LINKS = 128;
-export const MAX_EFFORT = 4096;
+export const MAX_M = 128;
+export const MAX_EF_CONSTRUCTION = 4096;
 
 export interface GraphOptions {
   /** HNSW's M: the maximum number of neighbors of a row in each upper layer. Layer 0 allows 2 × M. */
-  readonly links: number;
+  readonly m: number;
   /** HNSW's efConstruction: the size of the dynamic candidate list when a row is inserted. */
-  readonly effort: number;
+  readonly efConstruction: number;
 }
 
 /** Returns the row that a nonzero link points to. */
@@ -139,6 +139,6 @@ export function defaultLevelOf(row: number): number {
 }
 
 /** Returns the bytes of all neighbor lists of a group whose highest row has this level. */
-export function groupBytesFor(links: number, level: number): number {
-  return (2 * GROUP_ROWS + level) * links * 4;
+export function groupBytesFor(m: number, level: number): number {
+  return (2 * GROUP_ROWS + level) * m * 4;
 }

@@ -5,7 +5,7 @@
  *   memory   | two queries of int16 | products f64 | rows of a scan | slots for single rows (row-distances.ts) |
  */
 import { MAX_DIMENSIONS } from './distances.ts';
-import { MAX_LINKS } from './graph-layout.ts';
+import { MAX_M } from './graph-layout.ts';
 import { KIND, KIND_MASK, MAX_ROW_CODE, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 
 /** The assembled kernel.wat. After that file changes, a test fails and prints the new value. */
@@ -60,8 +60,8 @@ export function maxQueryCodeFor(dimensions: number): number {
 }
 
 /** Returns the greatest M for which the rows of a neighbor list fit into the slots. It is 14 for MAX_DIMENSIONS. */
-export function maxLinksFor(dimensions: number): number {
-  return Math.min(MAX_LINKS, (Math.floor(SLOTS_BYTES / rowBytesFor(dimensions)) - SLOT.kept) >> 1);
+export function maxMFor(dimensions: number): number {
+  return Math.min(MAX_M, (Math.floor(SLOTS_BYTES / rowBytesFor(dimensions)) - SLOT.kept) >> 1);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Collects the k nearest hits of a search. */
-import { BestItems } from './best-items.ts';
+import { TopK } from './top-k.ts';
 
 export interface Hit {
   readonly distance: number;
@@ -10,12 +10,12 @@ export class Nearest<T extends Hit> {
   /** No hit with a greater distance can enter the result. Use it as ScanVisitor.limit. */
   limit: number;
   private readonly count: number;
-  private readonly best: BestItems<T>;
+  private readonly best: TopK<T>;
 
   /** `breakTie` is a comparator for hits of equal distance. Hits farther than `maxDistance` are never kept. */
   constructor(count: number, breakTie: (a: T, b: T) => number, maxDistance = Number.POSITIVE_INFINITY) {
     this.count = count;
-    this.best = new BestItems(count, (a, b) => {
+    this.best = new TopK(count, (a, b) => {
       if (a.distance === b.distance) return breakTie(a, b);
       return a.distance < b.distance ? -1 : 1;
     });

@@ -32,7 +32,7 @@ export function* graphsOf(arena: Arena): Generator<OpenGraph> {
 
 /** Accessor for one graph. It caches addresses, so it must not be used after the latch is released. */
 export class OpenGraph {
-  readonly links: number;
+  readonly m: number;
   readonly groups: number;
   /** The arena segment that contains the neighbor list of the last `openList` call. */
   list: Int32Array;
@@ -55,7 +55,7 @@ export class OpenGraph {
     this.arena = arena;
     this.list = this.own = arena.i32[graph >>> SEGMENT_SHIFT];
     this.ownAt = (graph & OFFSET_MASK) << 2;
-    this.links = this.get(GRAPH.links);
+    this.m = this.get(GRAPH.m);
     this.groups = this.get(GRAPH.groups);
     const directory = this.get(GRAPH.directory);
     this.directory = arena.i32[directory >>> SEGMENT_SHIFT];
@@ -182,7 +182,7 @@ export class OpenGraph {
 
   /** Returns the capacity of a neighbor list in a layer. Any position in a list may be 0 (unused). */
   listSize(layer: number): number {
-    return layer === 0 ? 2 * this.links : this.links;
+    return layer === 0 ? 2 * this.m : this.m;
   }
 
   /**
@@ -193,12 +193,12 @@ export class OpenGraph {
     if (layer > 0 && this.restoredWordOf(row) !== 0) {
       const index = (this.restoredWordOf(row) >>> LEVEL_BITS) - 1 + layer - 1;
       this.list = this.restored;
-      return this.restoredAt + this.restoredRows + this.restoredUpperRows + index * this.links;
+      return this.restoredAt + this.restoredRows + this.restoredUpperRows + index * this.m;
     }
     const block = this.directory[this.entryOf(row) + GROUP.block];
     this.list = this.arena.i32[block >>> SEGMENT_SHIFT];
     const before = layer === 0 ? 2 * (row & (GROUP_ROWS - 1)) : 2 * GROUP_ROWS + layer - 1;
-    return ((block & OFFSET_MASK) << 2) + before * this.links;
+    return ((block & OFFSET_MASK) << 2) + before * this.m;
   }
 
   /** Returns the links of a present row in a layer, without the stale ones. */

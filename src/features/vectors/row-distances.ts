@@ -18,7 +18,7 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
-import { roundRow } from './row-writer.ts';
+import { quantizeRow } from './row-writer.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 const LINE_WORDS = 16;
@@ -147,7 +147,7 @@ export class RowDistances {
   }
 
   /** Returns true if the distance between the rows in two slots is within their quantization errors. */
-  areTwins(a: number, b: number): boolean {
+  areNearDuplicates(a: number, b: number): boolean {
     const { f32 } = this.kernel;
     const errors = f32[(this.startOf(a) + ROW.error) >> 2] + f32[(this.startOf(b) + ROW.error) >> 2];
     return this.squares(this.startOf(a), this.startOf(b)) <= errors * errors;
@@ -199,7 +199,7 @@ export class RowDistances {
 
   private centreAt(): number {
     if (!this.hasCentre) {
-      this.centre ??= Buffer.from(roundRow('L2', Float64Array.from(this.rows.centre(this.root)), null));
+      this.centre ??= Buffer.from(quantizeRow('L2', Float64Array.from(this.rows.centre(this.root)), null));
       this.put(SLOT.centre, this.centre);
       this.hasCentre = true;
     }

@@ -19,7 +19,7 @@ import {
   GROUP_WORDS,
   type GraphOptions,
   groupBytesFor,
-  MAX_EFFORT,
+  MAX_EF_CONSTRUCTION,
   MAX_LEVEL,
   MIN_GRAPH_ROWS,
   rowInLayer,
@@ -50,22 +50,22 @@ export class RowGraphs {
    * Returns an upper bound for the bytes that `put` allocates for a row. With graph 0 the result includes creating the
    * graph and adding all earlier rows.
    */
-  growthBytes(graph: number, links: number, row: number): number {
+  growthBytes(graph: number, m: number, row: number): number {
     const group = row >> GROUP_SHIFT;
     const directory = graph !== 0 && group < this.directorySlots(graph) ? 0 : directoryBytesFor(group);
     const groups = graph === 0 ? MIN_GRAPH_ROWS / GROUP_ROWS + 1 : 1;
-    return GRAPH_BYTES + directory + groups * groupBytesFor(links, MAX_LEVEL);
+    return GRAPH_BYTES + directory + groups * groupBytesFor(m, MAX_LEVEL);
   }
 
   /** Creates an empty graph over a table, and adds it to the arena's list. The directory is large enough for `row`. */
-  create(table: number, { links, effort }: GraphOptions, row: number): number {
+  create(table: number, { m, efConstruction }: GraphOptions, row: number): number {
     const { arena } = this;
     const graph = arena.allocateZeroed(GRAPH_BYTES);
     this.setWord(graph, GRAPH.thread, threadId);
     this.setWord(graph, GRAPH.serial, ++serial);
     this.setWord(graph, GRAPH.table, table);
-    this.setWord(graph, GRAPH.links, links);
-    this.setEffort(graph, effort);
+    this.setWord(graph, GRAPH.m, m);
+    this.setEfConstruction(graph, efConstruction);
     this.setWord(graph, GRAPH.directory, arena.allocateZeroed(directoryBytesFor(row >> GROUP_SHIFT)));
     this.setWord(graph, GRAPH.next, arena.anchor);
     if (arena.anchor !== 0) this.setWord(arena.anchor, GRAPH.previous, graph);
@@ -74,8 +74,8 @@ export class RowGraphs {
   }
 
   /** Sets efConstruction for future insertions. The value is clamped to the range from M to MAX_EF_CONSTRUCTION. */
-  setEffort(graph: number, effort: number): void {
-    this.setWord(graph, GRAPH.effort, Math.min(MAX_EFFORT, Math.max(effort, this.word(graph, GRAPH.links))));
+  setEfConstruction(graph: number, efConstruction: number): void {
+    this.setWord(graph, GRAPH.efConstruction, Math.min(MAX_EF_CONSTRUCTION, Math.max(efConstruction, this.word(graph, GRAPH.m))));
   }
 
   /** Records that a row was added or overwritten: advances its generation and marks it as pending. */
@@ -86,7 +86,7 @@ export class RowGraphs {
     const directory = this.word(graph, GRAPH.directory);
     const at = group * GROUP_WORDS;
     if (this.word(directory, at + GROUP.block) === 0) {
-      const bytes = groupBytesFor(this.word(graph, GRAPH.links), defaultLevelOf(rowInLayer(1, group)));
+      const bytes = groupBytesFor(this.word(graph, GRAPH.m), defaultLevelOf(rowInLayer(1, group)));
       this.replaceBlock(graph, group, this.arena.allocateZeroed(bytes));
     }
     this.forget(graph, row);

@@ -29,8 +29,8 @@ export const ROOT = {
   samples: 4,
   count: 5,
   graph: 8,
-  links: 9,
-  effort: 10,
+  m: 9,
+  efConstruction: 10,
 } as const;
 /** The position, in doubles from the start of the root, of the total bytes of all blocks. */
 export const ROOT_BLOCK_BYTES = 3;

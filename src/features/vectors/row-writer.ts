@@ -3,7 +3,7 @@
  * the next call of either function.
  */
 import { type Metric, normalize, normalizingFactor } from './distances.ts';
-import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
+import { MAX_QUANTIZED_SQUARES, quantize, roundedUp, subtract } from './quantization.ts';
 import { FINGERPRINT_BYTES, KIND, KIND_BITS, MAX_ROW_CODE, MAX_ROW_SQUARES, ROW, rowBytesFor } from './row-layout.ts';
 
 /** An upper bound for the relative rounding error of a float32. */
@@ -70,7 +70,7 @@ function sumOfSquares(codes: Int8Array): number {
  * the row. If `samples` is given, `centre` is only the running mean of that many vectors: the row does not use it, and
  * `centre` is updated in place to include this vector.
  */
-export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
+export function quantizeRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
   if (scratch.codes.length !== vector.length) scratch = scratchFor(vector.length);
   const { codes, centred } = scratch;
   writeFingerprint(new Int32Array(vector.buffer, vector.byteOffset, 2 * vector.length));
@@ -82,13 +82,13 @@ export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Ar
   const isCentred = samples === undefined && sums.centredSquares < sums.plainSquares;
   const kind = isCentred ? KIND.centred : KIND.plain;
   const squares = isCentred ? sums.centredSquares : sums.plainSquares;
-  if (squares > MAX_ROUNDED_SQUARES) {
+  if (squares > MAX_QUANTIZED_SQUARES) {
     codes.fill(0);
     return writeHeader(kind, 0, 0, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY, 0);
   }
   const { scale, error } = isCentred
-    ? round(centred, 1, sums.centredLargest, MAX_ROW_CODE, codes)
-    : round(point, factor, sums.plainLargest, MAX_ROW_CODE, codes);
+    ? quantize(centred, 1, sums.centredLargest, MAX_ROW_CODE, codes)
+    : quantize(point, factor, sums.plainLargest, MAX_ROW_CODE, codes);
   if (centre !== null && samples !== undefined)
     for (let i = 0; i < centre.length; i++) centre[i] += centred[i] / (samples + 1);
   const productTerm = isCentred ? -sums.centreProduct : 0;
@@ -103,6 +103,6 @@ export function rowOfCodes(codes: Buffer, step: number): Buffer {
   writeFingerprint(scratch.codeWords);
   const squaredCodes = sumOfSquares(scratch.codes);
   const squares = squaredCodes * step * step;
-  const length = squares > MAX_ROUNDED_SQUARES ? Number.POSITIVE_INFINITY : Math.sqrt(squares);
+  const length = squares > MAX_QUANTIZED_SQUARES ? Number.POSITIVE_INFINITY : Math.sqrt(squares);
   return writeHeader(KIND.plain, squaredCodes, step, length * FLOAT32_ERROR, length, 0);
 }

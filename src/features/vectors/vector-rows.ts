@@ -8,8 +8,8 @@ import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/aren
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';
-import { type GraphOptions, MAX_EFFORT, MIN_GRAPH_ROWS } from './graph-layout.ts';
-import { maxLinksFor } from './kernel.ts';
+import { type GraphOptions, MAX_EF_CONSTRUCTION, MIN_GRAPH_ROWS } from './graph-layout.ts';
+import { maxMFor } from './kernel.ts';
 import { OpenGraph } from './open-graph.ts';
 import { RowGraphs } from './row-graphs.ts';
 import {
@@ -25,10 +25,10 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
-import { roundRow, rowOfCodes } from './row-writer.ts';
+import { quantizeRow, rowOfCodes } from './row-writer.ts';
 
 const MIN_DIRECTORY_BYTES = 16;
-const MIN_LINKS = 2;
+const MIN_M = 2;
 
 /**
  * Operates on all row tables of one arena; a table is identified by its root handle. The shard's latch must be held.
@@ -52,12 +52,12 @@ export class VectorRows {
    * Returns an upper bound for the bytes that `set` allocates for `row` or a lower row. Root 0 stands for a table that
    * is yet to be created with these dimensions and this M. M is 0 for a table without a graph.
    */
-  growthBytes(root: number, dimensions: number, links: number, row: number): number {
+  growthBytes(root: number, dimensions: number, m: number, row: number): number {
     const rows = rowsPerBlockFor(dimensions);
     const own = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
     const graph = root && this.word(root, ROOT.graph);
-    if (links === 0 || (graph === 0 && row < MIN_GRAPH_ROWS)) return own;
-    return own + this.graphs.growthBytes(graph, usableLinks(dimensions, links), row);
+    if (m === 0 || (graph === 0 && row < MIN_GRAPH_ROWS)) return own;
+    return own + this.graphs.growthBytes(graph, clampM(dimensions, m), row);
   }
 
   /**
@@ -70,16 +70,16 @@ export class VectorRows {
     this.setWord(root, ROOT.dimensions, dimensions);
     this.setWord(root, ROOT.metric, METRICS.indexOf(metric));
     if (graph === null) return root;
-    this.setWord(root, ROOT.links, usableLinks(dimensions, graph.links));
-    this.setEffort(root, graph.effort);
+    this.setWord(root, ROOT.m, clampM(dimensions, graph.m));
+    this.setEfConstruction(root, graph.efConstruction);
     return root;
   }
 
   /** Sets efConstruction for the rows that are inserted into the graph from now on. */
-  setEffort(root: number, effort: number): void {
-    if (this.word(root, ROOT.effort) === Math.min(effort, MAX_EFFORT)) return;
-    this.setWord(root, ROOT.effort, Math.min(effort, MAX_EFFORT));
-    if (this.word(root, ROOT.graph) !== 0) this.graphs.setEffort(this.word(root, ROOT.graph), effort);
+  setEfConstruction(root: number, efConstruction: number): void {
+    if (this.word(root, ROOT.efConstruction) === Math.min(efConstruction, MAX_EF_CONSTRUCTION)) return;
+    this.setWord(root, ROOT.efConstruction, Math.min(efConstruction, MAX_EF_CONSTRUCTION));
+    if (this.word(root, ROOT.graph) !== 0) this.graphs.setEfConstruction(this.word(root, ROOT.graph), efConstruction);
   }
 
   /** Returns the table's graph, valid until the latch is released, or null if the table has no graph. */
@@ -153,7 +153,7 @@ export class VectorRows {
     const samples = this.word(root, ROOT.samples);
     if (samples === CENTRE_SAMPLES) return this.put(root, row, this.rowFor(root, vector));
     this.arena.willChange(root);
-    const bytes = roundRow(this.metric(root), vector, this.centre(root), samples);
+    const bytes = quantizeRow(this.metric(root), vector, this.centre(root), samples);
     if (Number.isFinite(bytes.readFloatLE(ROW.error))) this.setWord(root, ROOT.samples, samples + 1);
     this.put(root, row, bytes);
   }
@@ -186,7 +186,7 @@ export class VectorRows {
   /** Encodes a vector as a row of this table without storing it. Returns the scratch buffer of row-writer.ts. */
   rowFor(root: number, vector: Float64Array): Buffer {
     const hasCentre = this.word(root, ROOT.samples) === CENTRE_SAMPLES;
-    return roundRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
+    return quantizeRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
   }
 
   /** Removes the vector of a row. Returns false if the row was empty. Allocates nothing. */
@@ -253,7 +253,7 @@ export class VectorRows {
       mover.moveAt(directory, index);
       return index + 1;
     };
-    return mover.inTurn(
+    return mover.inSequence(
       () => mover.repeat(moveBlock),
       () => graph !== 0 && this.graphs.defragment(graph, mover),
     );
@@ -264,7 +264,7 @@ export class VectorRows {
    * row keeps its links.
    */
   private put(root: number, row: number, bytes: Buffer): void {
-    const block = this.blockWithRoom(root, row);
+    const block = this.ensureBlockFor(root, row);
     const offset = this.offsetOf(root, row);
     const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
     const start = ((block & OFFSET_MASK) << 4) + offset;
@@ -273,7 +273,7 @@ export class VectorRows {
     this.arena.willChangePart(block, offset, bytes.length);
     bytes.copy(buf, start);
     if (this.word(root, ROOT.graph) !== 0) this.graphs.put(this.word(root, ROOT.graph), row);
-    else if (row >= MIN_GRAPH_ROWS && this.word(root, ROOT.links) !== 0) this.createGraph(root, row);
+    else if (row >= MIN_GRAPH_ROWS && this.word(root, ROOT.m) !== 0) this.createGraph(root, row);
   }
 
   /**
@@ -281,7 +281,7 @@ export class VectorRows {
    * MIN_GRAPH_ROWS.
    */
   private createGraph(root: number, row: number): void {
-    const options = { links: this.word(root, ROOT.links), effort: this.word(root, ROOT.effort) };
+    const options = { m: this.word(root, ROOT.m), efConstruction: this.word(root, ROOT.efConstruction) };
     const graph = this.graphs.create(root, options, row);
     this.setWord(root, ROOT.graph, graph);
     for (let earlier = 0; earlier < MIN_GRAPH_ROWS; earlier++)
@@ -290,7 +290,7 @@ export class VectorRows {
   }
 
   /** Returns the block of a row, which is created or enlarged if necessary. */
-  private blockWithRoom(root: number, row: number): number {
+  private ensureBlockFor(root: number, row: number): number {
     const { arena } = this;
     const rowBytes = rowBytesFor(this.dimensions(root));
     const rows = rowsPerBlockFor(this.dimensions(root));
@@ -379,8 +379,8 @@ export function openCodes(view: BlockView, root: number, row: number): number {
   return view.byte + BLOCK_HEADER_BYTES + (row % rows) * rowBytesFor(dimensions) + ROW.codes;
 }
 
-function usableLinks(dimensions: number, links: number): number {
-  return Math.max(MIN_LINKS, Math.min(links, maxLinksFor(dimensions)));
+function clampM(dimensions: number, m: number): number {
+  return Math.max(MIN_M, Math.min(m, maxMFor(dimensions)));
 }
 
 /** Returns the bytes of a directory with capacity for 2 × `index` blocks, but at least MIN_DIRECTORY_BYTES. */

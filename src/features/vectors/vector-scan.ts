@@ -15,8 +15,8 @@
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
-import type { Pace } from './pace.ts';
-import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
+import type { TimeSlice } from './time-slice.ts';
+import { MAX_QUANTIZED_SQUARES, quantize, subtract } from './quantization.ts';
 import { BLOCK_HEADER_BYTES, KIND, KIND_MASK, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
 
@@ -87,7 +87,7 @@ export class VectorScan {
     this.codes = new Int16Array(2 * queryCodesFor(query.length));
     this.rowBytes = rowBytesFor(query.length);
     this.centre = new Float32Array(query.length);
-    this.roundQuery(0);
+    this.quantizeQuery(0);
     this.weights.copyWithin(WEIGHTS, 0);
     this.codes.copyWithin(this.codes.length / 2, 0);
   }
@@ -103,7 +103,7 @@ export class VectorScan {
   }
 
   /** Scans rows [row, end) in ascending order. Returns `end`, or the next row to scan if the time slice ends first. */
-  scan(row: number, end: number, pace: Pace, visitor: ScanVisitor): number {
+  scan(row: number, end: number, timeSlice: TimeSlice, visitor: ScanVisitor): number {
     const { rows, root } = this;
     const rowsPerBlock = rowsPerBlockFor(this.query.length);
     while (row < end && row < rows.blocks(root) * rowsPerBlock) {
@@ -113,9 +113,9 @@ export class VectorScan {
       // Only block 0 can be smaller than a full block. Reading the capacity of another block would cost a cache miss.
       const last = Math.min(end, first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock));
       const count = Math.max(0, last - row);
-      row = count === 0 ? first + rowsPerBlock : this.scanRun(block, row - first, row, last, pace, visitor);
+      row = count === 0 ? first + rowsPerBlock : this.scanRun(block, row - first, row, last, timeSlice, visitor);
       const nanosPerCode = this.kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
-      if (pace.isOver(NANOS.block + count * (NANOS.row + this.rowBytes * nanosPerCode))) return Math.min(row, end);
+      if (timeSlice.isOver(NANOS.block + count * (NANOS.row + this.rowBytes * nanosPerCode))) return Math.min(row, end);
     }
     return end;
   }
@@ -139,7 +139,7 @@ export class VectorScan {
    * Scans rows [first, end), which start at position `place` of one block. Returns the next row to scan: `end`, unless
    * the visits exhaust the time slice.
    */
-  private scanRun(block: number, place: number, first: number, end: number, pace: Pace, to: ScanVisitor): number {
+  private scanRun(block: number, place: number, first: number, end: number, timeSlice: TimeSlice, to: ScanVisitor): number {
     const { kernel, rowBytes } = this;
     this.multiply(block, place, end - first);
     let { limit } = to;
@@ -148,7 +148,7 @@ export class VectorScan {
       // An infinite quantization error can make the bound NaN. The comparison is then false, so the row is visited.
       const bound = kernel.products[row - first];
       if (bound > limit || kernel.rows.i32[((row - first) * rowBytes + ROW.kind) >> 2] === KIND.empty) continue;
-      if (pace.isOver(to.visit(row, bound) + this.visitNanos)) return row + 1;
+      if (timeSlice.isOver(to.visit(row, bound) + this.visitNanos)) return row + 1;
       limit = to.limit;
     }
     return end;
@@ -183,17 +183,17 @@ export class VectorScan {
     while (same < centre.length && centre[same] === this.centre[same]) same++;
     if (same === centre.length) return;
     this.centre.set(centre);
-    this.roundQuery(1);
+    this.quantizeQuery(1);
   }
 
   /** Quantizes the query minus `this.centre` into the first or the second half of `codes` and `weights`. */
-  private roundQuery(half: 0 | 1): void {
+  private quantizeQuery(half: 0 | 1): void {
     const { point, centre, difference, weights } = this;
     const { centredSquares: squares, centredLargest } = subtract(point, 1, centre, difference);
     // If the query's norm is too large for quantization, all lower bounds become -Infinity, so no row is skipped.
-    if (squares > MAX_ROUNDED_SQUARES) return weights.set([Number.NEGATIVE_INFINITY, 0, 0, 0, 0], half * WEIGHTS);
+    if (squares > MAX_QUANTIZED_SQUARES) return weights.set([Number.NEGATIVE_INFINITY, 0, 0, 0, 0], half * WEIGHTS);
     const codes = this.codes.subarray((half * this.codes.length) / 2);
-    const { scale, error } = round(difference, 1, centredLargest, maxQueryCodeFor(point.length), codes);
+    const { scale, error } = quantize(difference, 1, centredLargest, maxQueryCodeFor(point.length), codes);
     let originProduct = 0;
     let originSquares = 0;
     for (let i = 0; i < point.length; i++) {

@@ -14,10 +14,10 @@ import type { Budget } from '../../engine/api/budget.ts';
 import { afterEachServer } from '../../env/module-state.ts';
 import type { Metric } from './distances.ts';
 import { GRAPH, GROUP_ROWS, GROUP_SHIFT, MIN_GRAPH_ROWS, rowOfLink } from './graph-layout.ts';
-import { BYTES_PER_MET_ROW, GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
+import { BYTES_PER_VISITED_ROW, LayerSearch, type Neighbors, efForLayer } from './layer-search.ts';
 import { type Kernel, SLOT, threadKernel } from './kernel.ts';
 import type { OpenGraph } from './open-graph.ts';
-import type { Pace } from './pace.ts';
+import type { TimeSlice } from './time-slice.ts';
 import { RowDistances } from './row-distances.ts';
 import type { VectorRows } from './vector-rows.ts';
 import { type ScanVisitor, VectorScan } from './vector-scan.ts';
@@ -25,9 +25,9 @@ import { type ScanVisitor, VectorScan } from './vector-scan.ts';
 /** The ef of an exact search, which never uses a graph. */
 export const EXACT = Number.POSITIVE_INFINITY;
 /** A graph search costs about as much per unit of ef as scanning this many rows. */
-const ROWS_PER_WIDTH = 32;
-const MIN_WIDTH = 8;
-const MAX_WIDTH = 8192;
+const SCANNED_ROWS_PER_EF = 32;
+const MIN_EF = 8;
+const MAX_GRAPH_EF = 8192;
 /** ef is large enough if this share of the ef nearest rows, consecutively, are beyond the limit. */
 const BEYOND_SHARE = 1 / 4;
 /** The bit masks of this many rows are searched for pending rows between two checks of the time slice. */
@@ -48,7 +48,7 @@ export interface SearchVisitor extends ScanVisitor {
 
 export interface SearchOptions {
   /** The initial ef of the graph search, or EXACT. */
-  readonly effort: number;
+  readonly ef: number;
   /**
    * The graph search continues until its rows exceed the limit by this share of the limit (EPSILON of range queries).
    */
@@ -58,8 +58,8 @@ export interface SearchOptions {
   readonly kernel?: Kernel;
 }
 
-let spareWalk: GraphWalk | null = null;
-afterEachServer(() => (spareWalk = null));
+let spareLayerSearch: LayerSearch | null = null;
+afterEachServer(() => (spareLayerSearch = null));
 
 /**
  * One query. It searches tables one after another, each in steps between which the table may change, and visits no row
@@ -76,12 +76,12 @@ export class VectorSearch implements ScanVisitor {
    * reach the row again.
    */
   private readonly visited = new Map<number, number>();
-  private notesVisits = false;
+  private recordsVisits = false;
   private heldBytes = 0;
   /** The arguments of the current step. */
   private rows!: VectorRows;
   private root = 0;
-  private pace!: Pace;
+  private timeSlice!: TimeSlice;
   private visitor!: SearchVisitor;
 
   /** `query` must have only finite components, and must not change afterwards. */
@@ -96,8 +96,8 @@ export class VectorSearch implements ScanVisitor {
    * Searches until the time slice ends. Returns true when the table is finished; the next call then starts on another
    * table. The latch must be held or shared. Propagates errors of the budget and the visitor.
    */
-  step(rows: VectorRows, root: number, pace: Pace, visitor: SearchVisitor): boolean {
-    [this.rows, this.root, this.pace, this.visitor] = [rows, root, pace, visitor];
+  step(rows: VectorRows, root: number, timeSlice: TimeSlice, visitor: SearchVisitor): boolean {
+    [this.rows, this.root, this.timeSlice, this.visitor] = [rows, root, timeSlice, visitor];
     this.scan.open(rows, root);
     this.work ??= this.search();
     if (this.work.next().done !== true) return false;
@@ -117,7 +117,7 @@ export class VectorSearch implements ScanVisitor {
     const bit = 1 << (row % GROUP_ROWS);
     const mask = this.visited.get(group) ?? 0;
     if ((mask & bit) !== 0) return 0;
-    if (this.notesVisits) {
+    if (this.recordsVisits) {
       if (mask === 0) this.hold(BYTES_PER_VISITED_GROUP);
       this.visited.set(group, mask | bit);
     }
@@ -131,20 +131,20 @@ export class VectorSearch implements ScanVisitor {
 
   private *search(): Work {
     const graph = this.rows.openGraph(this.root);
-    const width = Math.max(this.options.effort, MIN_WIDTH);
-    this.notesVisits = graph !== null && pays(graph, width);
-    if (graph !== null && this.notesVisits) {
+    const ef = Math.max(this.options.ef, MIN_EF);
+    this.recordsVisits = graph !== null && isGraphFaster(graph, ef);
+    if (graph !== null && this.recordsVisits) {
       const restarts = graph.get(GRAPH.restarts);
       if (graph.get(GRAPH.pending) > 0) yield* this.scanPending(graph);
-      if ((yield* this.walkGraph(width)) && this.rows.openGraph(this.root)!.get(GRAPH.restarts) === restarts) return;
-      this.notesVisits = false;
+      if ((yield* this.searchGraph(ef)) && this.rows.openGraph(this.root)!.get(GRAPH.restarts) === restarts) return;
+      this.recordsVisits = false;
     }
     yield* this.scanRows(0, Number.POSITIVE_INFINITY);
   }
 
   private *scanRows(row: number, end: number): Work {
     for (;;) {
-      row = this.scan.scan(row, end, this.pace, this);
+      row = this.scan.scan(row, end, this.timeSlice, this);
       if (row >= end) return;
       yield;
     }
@@ -157,8 +157,8 @@ export class VectorSearch implements ScanVisitor {
       const first = graph.nextRow(row, lookEnd, true);
       const looked = first - row;
       const last = graph.nextRow(first, lookEnd, false);
-      row = this.scan.scan(first, last, this.pace, this);
-      if (!this.pace.isOver((NANOS.look * looked) / ROWS_PER_LOOK)) continue;
+      row = this.scan.scan(first, last, this.timeSlice, this);
+      if (!this.timeSlice.isOver((NANOS.look * looked) / ROWS_PER_LOOK)) continue;
       yield;
       graph = this.rows.openGraph(this.root)!;
     }
@@ -168,43 +168,43 @@ export class VectorSearch implements ScanVisitor {
    * Searches the graph from the top layer down, and increases ef in layer 0 until the results suffice. Returns false if
    * the caller must fall back to a scan.
    */
-  private *walkGraph(width: number): Work<boolean> {
-    const walk = spareWalk ?? new GraphWalk();
-    spareWalk = null;
+  private *searchGraph(ef: number): Work<boolean> {
+    const layerSearch = spareLayerSearch ?? new LayerSearch();
+    spareLayerSearch = null;
     const space = new RowDistances(this.kernel, this.rows, this.root);
     const origin = Buffer.from(this.rows.rowFor(this.root, this.query));
     const open = (): OpenGraph => {
       const graph = this.rows.openGraph(this.root)!;
       space.open(this.root);
       space.put(SLOT.origin, origin);
-      walk.open(graph, space);
+      layerSearch.open(graph, space);
       return graph;
     };
     let graph = open();
-    let near: Neighbours = { links: [], distances: [] };
+    let near: Neighbors = { links: [], distances: [] };
     let layer = space.isMeasurable(SLOT.origin) ? graph.topLayer() : -1;
     let isEnough = false;
     let heldBytes = 0;
-    for (let isNewLayer = true; layer >= 0 && !isEnough && pays(graph, width); ) {
-      const growth = Math.max(0, Math.min(width * graph.links, graph.linked) * BYTES_PER_MET_ROW - heldBytes);
+    for (let isNewLayer = true; layer >= 0 && !isEnough && isGraphFaster(graph, ef); ) {
+      const growth = Math.max(0, Math.min(ef * graph.m, graph.linked) * BYTES_PER_VISITED_ROW - heldBytes);
       this.options.budget.hold(growth);
       heldBytes += growth;
-      if (isNewLayer) walk.enter(layer, passingWidth(layer, width), near);
-      else walk.widen(width);
-      for (; !walk.advance(this.pace); graph = open()) yield;
-      near = walk.takeBest();
+      if (isNewLayer) layerSearch.enter(layer, efForLayer(layer, ef), near);
+      else layerSearch.increaseEf(ef);
+      for (; !layerSearch.advance(this.timeSlice); graph = open()) yield;
+      near = layerSearch.takeBest();
       isNewLayer = layer > 0;
       if (isNewLayer) layer--;
-      else if (near.links.length < width) break;
+      else if (near.links.length < ef) break;
       else {
         isEnough = yield* this.visitBest(near.links);
-        width *= this.limit === Number.POSITIVE_INFINITY ? 4 : 2;
+        ef *= this.limit === Number.POSITIVE_INFINITY ? 4 : 2;
         if (!isEnough) graph = open();
       }
     }
-    walk.clear();
+    layerSearch.clear();
     this.options.budget.release(heldBytes);
-    if (walk.capacity <= MAX_SPARE_CAPACITY) spareWalk = walk;
+    if (layerSearch.capacity <= MAX_SPARE_CAPACITY) spareLayerSearch = layerSearch;
     return isEnough;
   }
 
@@ -226,13 +226,13 @@ export class VectorSearch implements ScanVisitor {
       }
       if (bound !== null) beyond = bound > limit + (margin && Math.abs(limit) * margin) ? beyond + 1 : 0;
       if (beyond >= links.length * BEYOND_SHARE) return true;
-      if (this.pace.isOver(nanos)) yield;
+      if (this.timeSlice.isOver(nanos)) yield;
     }
     return false;
   }
 }
 
 /** Returns true if a graph search with this ef is faster than a scan of the linked rows. */
-function pays({ linked }: OpenGraph, width: number): boolean {
-  return linked >= MIN_GRAPH_ROWS && width <= MAX_WIDTH && width * ROWS_PER_WIDTH < linked;
+function isGraphFaster({ linked }: OpenGraph, ef: number): boolean {
+  return linked >= MIN_GRAPH_ROWS && ef <= MAX_GRAPH_EF && ef * SCANNED_ROWS_PER_EF < linked;
 }

@@ -124,7 +124,7 @@ export class Bindings {
     if (this.notSingle.has(body)) return false;
     // Provisionally assume a single result, so that a recursive call does not disprove it.
     this.single.add(body);
-    const isSingle = body.body.at(-1)?.type === 'return' && body.body.every((one) => this.leavesOne(one));
+    const isSingle = body.body.at(-1)?.type === 'return' && body.body.every((one) => this.returnsOnlySingleValues(one));
     if (isSingle) return true;
     this.notSingle.add(body);
     // Other functions may have been added under the assumption that just failed, so clear the set.
@@ -133,9 +133,9 @@ export class Bindings {
   }
 
   /** Returns true if every `return` in a statement has exactly one value. */
-  private leavesOne(s: Statement): boolean {
+  private returnsOnlySingleValues(s: Statement): boolean {
     countNode();
-    const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.leavesOne(one));
+    const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.returnsOnlySingleValues(one));
     switch (s.type) {
       case 'return':
         return s.values.length === 1 && this.isOne(s.values[0]);

@@ -5,7 +5,7 @@
  */
 import { Script } from 'node:vm';
 import { isRangeError } from '../../env/thrown.ts';
-import { keepCode, newFileName } from '../runtime/code-files.ts';
+import { registerCode, newFileName } from '../runtime/code-files.ts';
 import * as coroutines from '../runtime/coroutine.ts';
 import { allocate, counted, look, MAX_DEPTH, overflow, run } from '../runtime/limits.ts';
 import { all, type LuaFunction, NO_RESULTS } from '../runtime/lua-values.ts';
@@ -79,7 +79,7 @@ export function compile(source: string, name: string, library: Library): LuaFunc
     const filename = newFileName(name);
     const make = new Script(code, { filename }).runInThisContext() as (...values: readonly unknown[]) => LuaFunction;
     const main = make(...SCOPE_VALUES, library.globals, library.mainGlobals ?? library.globals, texts, ...constants);
-    keepCode(filename, code, main);
+    registerCode(filename, code, main);
     return main;
   } catch (error) {
     // A chain of thousands of operators overflows the stack, because each operator adds a level to the syntax tree.

@@ -8,7 +8,7 @@ import * as t from './tokens.ts';
  * Lua stores the positional items of a table constructor in batches of this size (LFIELDS_PER_FLUSH). Until then each
  * item occupies a register.
  */
-const ITEMS_PER_PORTION = 50;
+const FIELDS_PER_FLUSH = 50;
 
 type TableItem = Extract<Expression, { type: 'table' }>['items'][number];
 
@@ -264,7 +264,7 @@ export abstract class ExpressionParser extends Grammar {
     while (lexer.token !== t.CLOSE_TABLE) {
       if (last !== null) {
         this.toRegister(last, registers + waiting);
-        waiting = (waiting + 1) % ITEMS_PER_PORTION;
+        waiting = (waiting + 1) % FIELDS_PER_FLUSH;
       }
       this.registers = registers + waiting;
       const hasKey = lexer.token === t.OPEN_INDEX || (lexer.token === t.NAME && lexer.peek() === t.ASSIGN);

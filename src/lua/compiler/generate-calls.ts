@@ -42,7 +42,7 @@ export function results(ctx: CodeContext, e: Call, isLast = false): string {
   if (last !== undefined && last.type !== 'vararg' && isMultiple(ctx, last))
     return withLastCall(ctx, e, last as Call, isLast);
   const [target, self] = targetOf(ctx, e);
-  return `${target}(${note(ctx, e, isLast)}${[self, valueList(ctx, e.args)].filter(Boolean).join()})`;
+  return `${target}(${callAnnotation(ctx, e, isLast)}${[self, valueList(ctx, e.args)].filter(Boolean).join()})`;
 }
 
 /** Returns true for a call of the form `error(value)`. */
@@ -64,14 +64,14 @@ export function statementCall(ctx: CodeContext, e: Call): string {
   const isPlain = !ctx.hasCoroutines && (last === undefined || last.type === 'vararg' || !isMultiple(ctx, last));
   if (known === null || !isPlain || ctx.resolve((e as { callee: Expression }).callee)!.path === 'error')
     return results(ctx, e);
-  return `${atLine(e.line)}${ctx.constant(known)}(${note(ctx, e, false)}${valueList(ctx, e.args)})`;
+  return `${atLine(e.line)}${ctx.constant(known)}(${callAnnotation(ctx, e, false)}${valueList(ctx, e.args)})`;
 }
 
 /**
  * Returns the JavaScript comment that annotates a call for error messages (parsed by src/lua/runtime/code-files.ts). It
  * contains `>` for a tail call, `:` for a method call, and the function's name.
  */
-function note(ctx: CodeContext, e: Call, isLast: boolean): string {
+function callAnnotation(ctx: CodeContext, e: Call, isLast: boolean): string {
   const last = isLast ? '>' : '';
   if (e.type === 'method') return `/*${last}:${e.name}*/`;
   const isOwn = ctx.types.typeOf(e.callee) === 'function';
@@ -121,7 +121,7 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
   const args = [...(self === '' ? [] : [self]), ...e.args.slice(0, -1).map((arg) => expression(ctx, arg))].map(keep);
   assignments.push(`${result}=${results(ctx, last)}`);
   ctx.release(e.args.length + 2);
-  const call = (end: string): string => `${atLine(e.line)}${callee}(${note(ctx, e, isLast)}${[...args, end].join()})`;
+  const call = (end: string): string => `${atLine(e.line)}${callee}(${callAnnotation(ctx, e, isLast)}${[...args, end].join()})`;
   return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
 }
 
@@ -137,5 +137,5 @@ function isConstant(code: string): boolean {
 function inCoroutine(ctx: CodeContext, e: Call, isLast: boolean): string {
   const [target, self] = targetOf(ctx, e);
   const args = [self, valueList(ctx, e.args)].filter(Boolean);
-  return `(isGenerator(t=${atLine(e.line)}begin(${note(ctx, e, isLast)}${[target, ...args].join()}))?yield*t:t)`;
+  return `(isGenerator(t=${atLine(e.line)}begin(${callAnnotation(ctx, e, isLast)}${[target, ...args].join()}))?yield*t:t)`;
 }

@@ -1,6 +1,6 @@
 /** Reads strings, numbers and line breaks of a chunk, as Lua 5.1 does. */
 
-import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';

@@ -4,7 +4,7 @@ import { ExpressionParser } from './expressions.ts';
 import * as t from './tokens.ts';
 
 /** The number of hidden control variables that Lua allocates for each `for` loop. */
-const OWN_VARIABLES = 3;
+const CONTROL_VARIABLES = 3;
 
 /**
  * The parser layer above ExpressionParser, which parses loops. Each rule starts at the loop's keyword. A subclass
@@ -44,12 +44,12 @@ export abstract class LoopParser extends ExpressionParser {
     const name = this.name();
     const isNumeric = lexer.token === t.ASSIGN;
     if (!isNumeric && lexer.token !== t.COMMA && lexer.token !== t.IN) lexer.unexpected("'=' or 'in' expected");
-    for (let count = 1; count <= OWN_VARIABLES; count++) names.checkLocals(count);
-    const variables = [names.create(name, OWN_VARIABLES)];
+    for (let count = 1; count <= CONTROL_VARIABLES; count++) names.checkLocals(count);
+    const variables = [names.create(name, CONTROL_VARIABLES)];
     const statement = isNumeric ? this.range(variables[0]!) : this.iteration(variables);
-    current.unnamed += OWN_VARIABLES;
+    current.unnamed += CONTROL_VARIABLES;
     statement.body = this.loopBody(variables);
-    current.unnamed -= OWN_VARIABLES;
+    current.unnamed -= CONTROL_VARIABLES;
     this.expectClosing(t.END, t.FOR, line);
     return statement;
   }
@@ -65,7 +65,7 @@ export abstract class LoopParser extends ExpressionParser {
 
   private iteration(variables: Variable[]) {
     const { lexer, names } = this;
-    while (this.skip(t.COMMA)) variables.push(names.create(this.name(), variables.length + OWN_VARIABLES));
+    while (this.skip(t.COMMA)) variables.push(names.create(this.name(), variables.length + CONTROL_VARIABLES));
     this.expect(t.IN);
     const { line } = lexer;
     return { type: 'forIn' as const, variables, values: this.values(0), body: [] as Statement[], line };
@@ -76,7 +76,7 @@ export abstract class LoopParser extends ExpressionParser {
     const { current } = names;
     const outside = current.locals.length;
     this.expect(t.DO);
-    for (const variable of variables) names.show(variable);
+    for (const variable of variables) names.activate(variable);
     current.loops++;
     const body = this.statements();
     current.loops--;

@@ -70,7 +70,7 @@ export class Names {
   }
 
   /** Brings a variable into scope. */
-  show(variable: Variable): void {
+  activate(variable: Variable): void {
     const { name } = variable;
     const binding = { variable, owner: this.current, hidden: this.bindings.get(name), isUsed: false };
     this.bindings.set(name, binding);
@@ -80,7 +80,7 @@ export class Names {
   /** Creates a variable and immediately brings it into scope. */
   declare(name: string): Variable {
     const variable = this.create(name, 0);
-    this.show(variable);
+    this.activate(variable);
     return variable;
   }
 

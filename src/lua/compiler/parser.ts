@@ -126,7 +126,7 @@ class Parser extends LoopParser {
     do variables.push(names.create(this.name(), variables.length));
     while (this.skip(t.COMMA));
     const values = this.skip(t.ASSIGN) ? this.values(0) : [];
-    for (const variable of variables) names.show(variable);
+    for (const variable of variables) names.activate(variable);
     return { type: 'local', variables, values, line };
   }
 

@@ -28,7 +28,7 @@ export function startText(): void {
 }
 
 /** Releases the flushed output after an error, because it may be large. */
-export function forgetText(): void {
+export function discardText(): void {
   written.text = '';
 }
 

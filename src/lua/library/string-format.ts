@@ -4,8 +4,8 @@ import { allocate, allocateText, joinedText, spend } from '../runtime/limits.ts'
 import { LuaError } from '../runtime/lua-errors.ts';
 import type { LuaValue } from '../runtime/lua-values.ts';
 import { type Conversion, formatFloat, formatSigned, formatUnsigned, padded } from './number-format.ts';
-import { ParsedTexts } from './parsed-texts.ts';
-import { convertPieces } from './text-pieces.ts';
+import { ParseCache } from './parse-cache.ts';
+import { convertInSegments } from './segmented-conversion.ts';
 
 /**
  * One segment of a format string: literal text followed by a conversion. Lua parses conversions one at a time, so
@@ -18,7 +18,7 @@ interface FormatItem {
   conversion: Conversion | null;
   /** True if the conversion has no flags, width or precision. */
   isPlain: boolean;
-  mistake: string;
+  error: string;
 }
 
 const CONVERSION = /([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(\d?)/y;
@@ -31,7 +31,7 @@ const ITEM_STEPS = 50;
  */
 const LONG_TEXT = 100;
 
-const formats = new ParsedTexts(parseFormat);
+const formats = new ParseCache(parseFormat);
 
 function parseFormat(format: string): FormatItem[] {
   const items: FormatItem[] = [];
@@ -44,7 +44,7 @@ function parseFormat(format: string): FormatItem[] {
     spend(ITEM_STEPS);
     allocate(ITEM_BYTES);
     if (mark < 0) {
-      items.push({ text, conversion: null, isPlain: false, mistake: '' });
+      items.push({ text, conversion: null, isPlain: false, error: '' });
       return items;
     }
     if (format[mark + 1] === '%') {
@@ -54,7 +54,7 @@ function parseFormat(format: string): FormatItem[] {
     }
     const item = parseItem(format, mark + 1, text);
     items.push(item);
-    if (item.mistake !== '') return items;
+    if (item.error !== '') return items;
     text = '';
     start = CONVERSION.lastIndex + 1;
   }
@@ -74,13 +74,13 @@ function parseItem(format: string, start: number, text: string): FormatItem {
     width: Number(width),
     precision: precision === undefined ? -1 : Number(precision),
   };
-  let mistake = '';
-  if (flags!.length > MAX_FLAGS) mistake = 'invalid format (repeated flags)';
-  else if (more !== '') mistake = 'invalid format (width or precision too long)';
+  let error = '';
+  if (flags!.length > MAX_FLAGS) error = 'invalid format (repeated flags)';
+  else if (more !== '') error = 'invalid format (width or precision too long)';
   else if (letter === '' || !'cdiouxXeEfgGqs'.includes(letter)) {
-    mistake = `invalid option '%${letter === '\0' ? '' : letter}' to 'format'`;
+    error = `invalid option '%${letter === '\0' ? '' : letter}' to 'format'`;
   }
-  return { text, conversion, isPlain: all === '', mistake };
+  return { text, conversion, isPlain: all === '', error };
 }
 
 /**
@@ -95,7 +95,7 @@ export function format(formatText: LuaValue, ...values: LuaValue[]): string {
     result += item.text;
     if (item.conversion === null) break;
     if (i >= values.length) badArgument(i + 2, 'format', 'no value');
-    if (item.mistake !== '') throw new LuaError(item.mistake, 1);
+    if (item.error !== '') throw new LuaError(item.error, 1);
     const value = values[i];
     if (item.isPlain && typeof value === 'number' && value === (value | 0) && item.conversion.letter === 'd') {
       result += value;
@@ -156,5 +156,5 @@ const quotePiece = (piece: string) =>
 
 /** Quotes a string so that Lua can read it back (%q). */
 function quoted(text: string): string {
-  return `"${convertPieces(text, quotePiece)}"`;
+  return `"${convertInSegments(text, quotePiece)}"`;
 }

@@ -9,7 +9,7 @@ import { format } from './string-format.ts';
 import { patternOf } from './string-pattern-parser.ts';
 import { matchStart, search } from './string-patterns.ts';
 import { gsub } from './string-replace.ts';
-import { convertPieces } from './text-pieces.ts';
+import { convertInSegments } from './segmented-conversion.ts';
 
 /** The maximum number of stack slots that a C function may use in Lua. */
 const MAX_STACK = 8000;
@@ -103,11 +103,11 @@ function upperPiece(piece: string): string {
 }
 
 function lower(text: LuaValue): string {
-  return convertPieces(checkText(text, 1, 'lower', arguments.length), lowerPiece);
+  return convertInSegments(checkText(text, 1, 'lower', arguments.length), lowerPiece);
 }
 
 function upper(text: LuaValue): string {
-  return convertPieces(checkText(text, 1, 'upper', arguments.length), upperPiece);
+  return convertInSegments(checkText(text, 1, 'upper', arguments.length), upperPiece);
 }
 
 /** Returns the offset, counted from 0, at which `find` and `match` begin. */

@@ -9,17 +9,17 @@ export const ONE = 1;
 /** Matches the one byte `byte`. */
 export const BYTE = 2;
 /** `*` and `+`: matches as many bytes of `set` as possible, and at least `min`. */
-export const MANY = 3;
+export const GREEDY = 3;
 /** `-`: matches as few bytes of `set` as possible. */
-export const FEW = 4;
+export const LAZY = 4;
 /** `?`: matches one byte of `set`, or none. */
-export const MAYBE = 5;
+export const OPTIONAL = 5;
 /** Starts capture number `capture`. */
 export const OPEN = 6;
 /** Ends capture number `capture`. */
 export const CLOSE = 7;
 /** `%1` to `%9`: matches the same string as capture number `capture`. */
-export const SAME = 8;
+export const BACK_REFERENCE = 8;
 /** `%b`: matches from the opening `byte` to the corresponding closing `lastByte`. */
 export const BALANCED = 9;
 /** `%f`: matches the position between a byte that is not in `set` and a byte that is. */
@@ -29,7 +29,7 @@ export const SUBJECT_END = 11;
 /** Never matches. Used for a back-reference to a position capture. */
 export const NEVER = 12;
 /** The pattern is malformed at this point. Reaching the node throws the error message in `text`. */
-export const MISTAKE = 13;
+export const MALFORMED = 13;
 
 /**
  * One item of a pattern. `kind` determines which fields are used. The matcher stores its backtracking state in the
@@ -53,7 +53,7 @@ export class PatternNode {
 
   // Backtracking state, written by the matcher.
   /** The previous choice point, to which the matcher backtracks when this node has no alternative left. */
-  earlier: PatternNode | null = null;
+  previousChoice: PatternNode | null = null;
   /** The subject position from which this node tries its next alternative. */
   position = 0;
   /** The lowest position to which a GREEDY node may backtrack. */

@@ -8,31 +8,31 @@
 
 import { allocate, spend } from '../runtime/limits.ts';
 import { ANY, type ByteSet, bracketSet, escaped, single } from './character-classes.ts';
-import { ParsedTexts } from './parsed-texts.ts';
+import { ParseCache } from './parse-cache.ts';
 import { MAX_CAPTURES, POSITION, TEXT, UNFINISHED } from './string-captures.ts';
 import {
   BALANCED,
   BYTE,
   CLOSE,
   END,
-  FEW,
+  LAZY,
   FRONTIER,
-  MANY,
-  MAYBE,
-  MISTAKE,
+  GREEDY,
+  OPTIONAL,
+  MALFORMED,
   NEVER,
   ONE,
   OPEN,
   type Pattern,
   PatternNode,
-  SAME,
+  BACK_REFERENCE,
   SUBJECT_END,
 } from './string-pattern-nodes.ts';
 
 const NODE_BYTES = 150;
 const NODE_STEPS = 100;
 
-const patterns = new ParsedTexts((text) => new PatternParser(text).parse());
+const patterns = new ParseCache((text) => new PatternParser(text).parse());
 
 /** Returns the parsed pattern, usually from a cache. A malformed item throws only when a match reaches it. */
 export function patternOf(text: string): Pattern {
@@ -54,7 +54,7 @@ class PatternParser {
     const isAnchored = this.text.startsWith('^');
     if (isAnchored) this.at++;
     const first = this.item();
-    for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
+    for (let node = first; node.kind !== END && node.kind !== MALFORMED; node = node.next) {
       node.next = this.item();
       spend(NODE_STEPS);
       allocate(NODE_BYTES);
@@ -88,7 +88,7 @@ class PatternParser {
   private open(): PatternNode {
     const isPosition = this.text[this.at + 1] === ')';
     this.at += isPosition ? 2 : 1;
-    if (this.captures.length >= MAX_CAPTURES) return mistake('too many captures');
+    if (this.captures.length >= MAX_CAPTURES) return errorNode('too many captures');
     const node = new PatternNode(OPEN);
     node.capture = this.captures.push(isPosition ? POSITION : UNFINISHED) - 1;
     return node;
@@ -97,7 +97,7 @@ class PatternParser {
   private close(): PatternNode {
     this.at++;
     const capture = this.captures.lastIndexOf(UNFINISHED);
-    if (capture < 0) return mistake('invalid pattern capture');
+    if (capture < 0) return errorNode('invalid pattern capture');
     this.captures[capture] = TEXT;
     const node = new PatternNode(CLOSE);
     node.capture = capture;
@@ -107,15 +107,15 @@ class PatternParser {
   private same(capture: number): PatternNode {
     this.at += 2;
     const kind = this.captures[capture];
-    if (kind === undefined || kind === UNFINISHED) return mistake('invalid capture index');
-    const node = new PatternNode(kind === POSITION ? NEVER : SAME);
+    if (kind === undefined || kind === UNFINISHED) return errorNode('invalid capture index');
+    const node = new PatternNode(kind === POSITION ? NEVER : BACK_REFERENCE);
     node.capture = capture;
     return node;
   }
 
   private balanced(): PatternNode {
     const { text, at } = this;
-    if (at + 3 >= text.length) return mistake('unbalanced pattern');
+    if (at + 3 >= text.length) return errorNode('unbalanced pattern');
     const node = new PatternNode(BALANCED);
     node.byte = text.charCodeAt(at + 2);
     node.lastByte = text.charCodeAt(at + 3);
@@ -125,19 +125,19 @@ class PatternParser {
 
   private frontier(): PatternNode {
     this.at += 2;
-    if (this.text[this.at] !== '[') return mistake("missing '[' after '%f' in pattern");
+    if (this.text[this.at] !== '[') return errorNode("missing '[' after '%f' in pattern");
     const set = this.set();
-    return typeof set === 'string' ? mistake(set) : new PatternNode(FRONTIER, set);
+    return typeof set === 'string' ? errorNode(set) : new PatternNode(FRONTIER, set);
   }
 
   /** Parses one character or set, and its optional quantifier. */
   private bytes(): PatternNode {
     const set = this.set();
-    if (typeof set === 'string') return mistake(set);
+    if (typeof set === 'string') return errorNode(set);
     const count = this.text[this.at] ?? '';
     if (count !== '' && '*+-?'.includes(count)) {
       this.at++;
-      const node = new PatternNode(count === '?' ? MAYBE : count === '-' ? FEW : MANY, set);
+      const node = new PatternNode(count === '?' ? OPTIONAL : count === '-' ? LAZY : GREEDY, set);
       node.min = count === '+' ? 1 : 0;
       return node;
     }
@@ -179,25 +179,25 @@ class PatternParser {
   }
 }
 
-function mistake(message: string): PatternNode {
-  const node = new PatternNode(MISTAKE);
+function errorNode(message: string): PatternNode {
+  const node = new PatternNode(MALFORMED);
   node.text = message;
   return node;
 }
 
 /** Returns the first node, starting at `node`, that does not open or close a capture. */
-function skipBorders(node: PatternNode): PatternNode {
+function skipCaptureNodes(node: PatternNode): PatternNode {
   while (node.kind === OPEN || node.kind === CLOSE) node = node.next;
   return node;
 }
 
 /** Returns true if the item must consume at least one byte of its `set`. */
 function needsByte({ kind, min }: PatternNode): boolean {
-  return kind === ONE || kind === BYTE || (kind === MANY && min > 0);
+  return kind === ONE || kind === BYTE || (kind === GREEDY && min > 0);
 }
 
 function firstSetOf(first: PatternNode): ByteSet | null {
-  const node = skipBorders(first);
+  const node = skipCaptureNodes(first);
   return needsByte(node) && node.set !== ANY ? node.set : null;
 }
 
@@ -206,10 +206,10 @@ function firstSetOf(first: PatternNode): ByteSet | null {
  * matches a disjoint set, as in `%d+:`.
  */
 function markFinal(first: PatternNode): void {
-  for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
-    if (node.kind !== MANY) continue;
+  for (let node = first; node.kind !== END && node.kind !== MALFORMED; node = node.next) {
+    if (node.kind !== GREEDY) continue;
     spend(NODE_STEPS);
-    const next = skipBorders(node.next);
+    const next = skipCaptureNodes(node.next);
     const ends = needsByte(next) && next.set.every((bit, byte) => bit === 0 || node.set[byte] === 0);
     node.isFinal = next.kind === END || ends;
   }

@@ -18,16 +18,16 @@ import {
   BYTE,
   CLOSE,
   END,
-  FEW,
+  LAZY,
   FRONTIER,
-  MANY,
-  MAYBE,
-  MISTAKE,
+  GREEDY,
+  OPTIONAL,
+  MALFORMED,
   ONE,
   OPEN,
   type Pattern,
   type PatternNode,
-  SAME,
+  BACK_REFERENCE,
   SUBJECT_END,
 } from './string-pattern-nodes.ts';
 
@@ -72,7 +72,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
   let at = start;
   let steps = 0;
   /** The most recent item that still has an alternative to try. */
-  let chance: PatternNode | null = null;
+  let choicePoint: PatternNode | null = null;
   for (;;) {
     if (++steps > STEPS_PER_COUNT) {
       spend(steps);
@@ -92,31 +92,31 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
         at++;
         item = item.next;
         continue;
-      case MANY: {
+      case GREEDY: {
         const lowest = at + item.min;
         at = skip(item.set, 1, subject, at);
         if (at < lowest) break;
         if (at > lowest && !item.isFinal) {
           item.lowest = lowest;
           item.position = at;
-          item.earlier = chance;
-          chance = item;
+          item.previousChoice = choicePoint;
+          choicePoint = item;
         }
         item = item.next;
         continue;
       }
-      case MAYBE:
+      case OPTIONAL:
         if (at < length && item.set[subject.charCodeAt(at)] !== 0) {
           item.position = at++;
-          item.earlier = chance;
-          chance = item;
+          item.previousChoice = choicePoint;
+          choicePoint = item;
         }
         item = item.next;
         continue;
-      case FEW:
+      case LAZY:
         item.position = at;
-        item.earlier = chance;
-        chance = item;
+        item.previousChoice = choicePoint;
+        choicePoint = item;
         item = item.next;
         continue;
       case OPEN:
@@ -137,26 +137,26 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
     }
     // The item failed: backtrack to the most recent choice point.
     for (;;) {
-      if (chance === null) {
+      if (choicePoint === null) {
         spend(steps);
         return -1;
       }
-      item = chance;
-      if (item.kind === MANY) {
+      item = choicePoint;
+      if (item.kind === GREEDY) {
         at = --item.position;
-        if (at === item.lowest) chance = item.earlier;
+        if (at === item.lowest) choicePoint = item.previousChoice;
         break;
       }
-      if (item.kind === MAYBE) {
+      if (item.kind === OPTIONAL) {
         at = item.position;
-        chance = item.earlier;
+        choicePoint = item.previousChoice;
         break;
       }
       if (item.position < length && item.set[subject.charCodeAt(item.position)] !== 0) {
         at = ++item.position;
         break;
       }
-      chance = item.earlier;
+      choicePoint = item.previousChoice;
     }
     item = item.next;
   }
@@ -178,8 +178,8 @@ function skip(set: ByteSet, bit: 0 | 1, subject: string, at: number): number {
 /** Matches an item of a rare kind. Returns the position after it, or -1. */
 function matchRare(item: PatternNode, subject: string, at: number): number {
   switch (item.kind) {
-    case SAME:
-      return matchSame(item.capture, subject, at);
+    case BACK_REFERENCE:
+      return matchBackReference(item.capture, subject, at);
     case BALANCED:
       return matchBalanced(item, subject, at);
     case FRONTIER: {
@@ -190,14 +190,14 @@ function matchRare(item: PatternNode, subject: string, at: number): number {
     }
     case SUBJECT_END:
       return at === subject.length ? at : -1;
-    case MISTAKE:
+    case MALFORMED:
       throw new LuaError(item.text, 1);
     default:
       return -1;
   }
 }
 
-function matchSame(capture: number, subject: string, at: number): number {
+function matchBackReference(capture: number, subject: string, at: number): number {
   const start = captureStarts[capture]!;
   const length = captureEnds[capture]! - start;
   if (subject.length - at < length) return -1;

@@ -6,7 +6,7 @@ import type { LuaFunction } from './lua-values.ts';
 
 /** Matches the start of a file name such as lua:7:user_script. */
 const FILE = /^lua:\d+:/;
-const NOTE = /^[^(]*\(\/\*(>?)(:?)(\w*)\*\//;
+const ANNOTATION = /^[^(]*\(\/\*(>?)(:?)(\w*)\*\//;
 
 const codeOf = new Map<string, string>();
 const fileOf = new WeakMap<LuaFunction, string>();
@@ -19,7 +19,7 @@ export interface SourceLocation {
 }
 
 /** Information about a call that the compiler emits as a comment after the call's opening parenthesis. */
-export interface CallNote {
+export interface CallAnnotation {
   /** True for a tail call, for which Lua removes the calling function from its stack. */
   readonly isLast: boolean;
   readonly isMethod: boolean;
@@ -33,7 +33,7 @@ export function newFileName(chunk: string): string {
 }
 
 /** Registers the generated code of a file, and retains it as long as the chunk's main function is alive. */
-export function keepCode(file: string, code: string, main: LuaFunction): void {
+export function registerCode(file: string, code: string, main: LuaFunction): void {
   codeOf.set(file, code);
   fileOf.set(main, file);
   forgotten.register(main, file);
@@ -43,7 +43,7 @@ export function keepCode(file: string, code: string, main: LuaFunction): void {
  * Releases the generated code of a chunk immediately. The FinalizationRegistry would release it only after a garbage
  * collection and an event loop turn.
  */
-export function forgetCode(main: LuaFunction): void {
+export function releaseCode(main: LuaFunction): void {
   codeOf.delete(fileOf.get(main) ?? '');
 }
 
@@ -64,9 +64,9 @@ export function locationOf(frame: NodeJS.CallSite): SourceLocation | null {
 }
 
 /** Returns the annotation of the call that a frame of compiled code is executing. */
-export function noteOf(frame: NodeJS.CallSite): CallNote {
+export function annotationOf(frame: NodeJS.CallSite): CallAnnotation {
   const line = lineOf(codeOf.get(frame.getFileName()!) ?? '', frame.getLineNumber()!);
-  const [, last, method, name] = NOTE.exec(line.slice(frame.getColumnNumber()! - 1)) ?? ['', '', '', ''];
+  const [, last, method, name] = ANNOTATION.exec(line.slice(frame.getColumnNumber()! - 1)) ?? ['', '', '', ''];
   return { isLast: last !== '', isMethod: method !== '', name };
 }
 

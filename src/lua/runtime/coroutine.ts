@@ -33,7 +33,7 @@ export function isGenerator(value: unknown): value is Running {
 const STEPS_PER_CALL = 20;
 
 /** A sentinel resume value that signals to coroutine.yield that yielding is not possible here, so that it throws. */
-const REFUSED: readonly LuaValue[] = Object.freeze([]);
+const CANNOT_YIELD: readonly LuaValue[] = Object.freeze([]);
 
 /**
  * Wraps a generator function as a Lua function. When the wrapper is called directly instead of through `begin`, the
@@ -43,7 +43,7 @@ export function generator(made: GeneratorFunction): LuaFunction {
   const f: Resumable = (...args) => {
     const running = made(...args);
     let step = running.next(NO_RESULTS);
-    while (step.done !== true) step = running.next(REFUSED);
+    while (step.done !== true) step = running.next(CANNOT_YIELD);
     return step.value;
   };
   f.generator = made;
@@ -66,7 +66,7 @@ export function withFirst(f: Resumable, first: LuaValue): LuaFunction {
 
 function* yieldOnce(...args: readonly LuaValue[]): Running {
   const results = yield args;
-  if (results === REFUSED) throw new LuaError('attempt to yield across metamethod/C-call boundary');
+  if (results === CANNOT_YIELD) throw new LuaError('attempt to yield across metamethod/C-call boundary');
   return results;
 }
 

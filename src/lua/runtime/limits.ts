@@ -19,7 +19,7 @@ import { LuaError } from './lua-errors.ts';
 import type { LuaFunction, LuaValue } from './lua-values.ts';
 
 /** The number of steps between two clock checks. This many steps take about 100 µs. */
-const STEPS_PER_LOOK = 20_000;
+const STEPS_PER_CHECK = 20_000;
 /** Redis's Lua allows 20,000 nested calls. */
 export const MAX_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
@@ -28,7 +28,7 @@ export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
  * The maximum number of string bytes that a script can process between two clock checks. An operation that counts as
  * one step may read or copy a whole string, so long strings shorten the interval.
  */
-const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
+const STRING_BYTES_PER_CHECK = 32 * 1024 * 1024;
 /**
  * A script can catch "not enough memory" with pcall. It is terminated when the heap exceeds the limit by this factor.
  */
@@ -70,9 +70,9 @@ function always(): boolean {
  */
 export const run = {
   /** The steps remaining until the next clock check. */
-  steps: STEPS_PER_LOOK,
+  steps: STEPS_PER_CHECK,
   /** The interval between clock checks, in steps. It is reduced when the script has long strings. */
-  stepsPerLook: STEPS_PER_LOOK,
+  stepsPerCheck: STEPS_PER_CHECK,
   /** The number of nested calls. */
   depth: 0,
   /** The call depth of the code that resumed the running coroutine. `depth` counts only the coroutine's own calls. */
@@ -115,7 +115,7 @@ export const run = {
 /** Resets the counters. Called before a script starts, and again without an argument after the script has finished. */
 export function resetLimits(mayGoOn = always): void {
   run.mayGoOn = mayGoOn;
-  run.steps = run.stepsPerLook = STEPS_PER_LOOK;
+  run.steps = run.stepsPerCheck = STEPS_PER_CHECK;
   run.bytes = BYTES_PER_MEASUREMENT;
   run.hasMeasured = false;
   run.failedCollections = 0;
@@ -132,7 +132,7 @@ export function resetLimits(mayGoOn = always): void {
 }
 
 /** Disables the clock checks, so that the running script can no longer be terminated from outside. */
-export function stopLooking(): void {
+export function disableClockChecks(): void {
   run.mayGoOn = always;
 }
 
@@ -149,7 +149,7 @@ export function spend(steps: number): void {
  * Compiled code calls this by name when its steps are exhausted.
  */
 export function look(): void {
-  run.steps = run.stepsPerLook;
+  run.steps = run.stepsPerCheck;
   if (!run.mayGoOn()) throw SCRIPT_ENDED;
 }
 
@@ -164,26 +164,26 @@ const SHALLOW = 250;
 /** This many values take at most 4 MB of stack, given that a call can pass them through four functions. */
 const MAX_SPREAD_VALUES = 128 * 1024;
 /** The arguments of one stack probe. Passing them takes 256 KiB of stack, which is more than a command needs. */
-const CAPACITY: readonly undefined[] = new Array(32_768).fill(undefined);
+const PROBE_ARGUMENTS: readonly undefined[] = new Array(32_768).fill(undefined);
 /**
  * This many probes need enough stack for SHALLOW calls, MAX_SPREAD_VALUES values and a command. A thread starts with
  * four times as much stack.
  */
-const AMPLE_CAPACITIES = 32;
-const STEPS_PER_CAPACITY = 5000;
+const AMPLE_PROBES = 32;
+const STEPS_PER_PROBE = 5000;
 
-let capacitiesLeft = 0;
+let probesLeft = 0;
 
-function takeCapacity(): void {
-  run.steps -= STEPS_PER_CAPACITY;
-  if (capacitiesLeft-- > 0) Reflect.apply(takeCapacity, undefined, CAPACITY);
+function pushProbe(): void {
+  run.steps -= STEPS_PER_PROBE;
+  if (probesLeft-- > 0) Reflect.apply(pushProbe, undefined, PROBE_ARGUMENTS);
 }
 
 /** Returns true if `count` nested probes fit on the stack. It recurses and catches the stack overflow. */
-function hasCapacities(count: number): boolean {
-  capacitiesLeft = count;
+function probeStack(count: number): boolean {
+  probesLeft = count;
   try {
-    takeCapacity();
+    pushProbe();
     return true;
   } catch {
     return false;
@@ -195,9 +195,9 @@ function hasCapacities(count: number): boolean {
  * data partially modified.
  */
 export function hasCapacity(): boolean {
-  if (run.depth + run.below > SHALLOW) return hasCapacities(1);
+  if (run.depth + run.below > SHALLOW) return probeStack(1);
   if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
-  if (!hasCapacities(AMPLE_CAPACITIES)) return hasCapacities(1);
+  if (!probeStack(AMPLE_PROBES)) return probeStack(1);
   run.spreadValues = 0;
   return true;
 }
@@ -265,9 +265,9 @@ export function detachedText(text: string): string {
 
 /** Records that the script has a string of this length. Long strings shorten the interval between clock checks. */
 function recordText(length: number): void {
-  if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
-  run.stepsPerLook = Math.floor(TEXT_BYTES_PER_LOOK / length);
-  run.steps = Math.min(run.steps, run.stepsPerLook);
+  if (length * run.stepsPerCheck <= STRING_BYTES_PER_CHECK) return;
+  run.stepsPerCheck = Math.floor(STRING_BYTES_PER_CHECK / length);
+  run.steps = Math.min(run.steps, run.stepsPerCheck);
 }
 
 function measure(bytes: number): void {

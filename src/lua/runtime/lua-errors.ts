@@ -5,7 +5,7 @@
  * (code-files.ts). Library functions call script functions through `callFromLibrary`, whose frame represents one level
  * of Lua's stack that has no line.
  */
-import { type CallNote, isCompiled, locationOf, noteOf, type SourceLocation } from './code-files.ts';
+import { type CallAnnotation, isCompiled, locationOf, annotationOf, type SourceLocation } from './code-files.ts';
 import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 
@@ -78,10 +78,10 @@ export function runningLine(): number {
  * Returns the name by which the running library function was called, and whether it was called as a method. Returns
  * null if another library function, such as pcall, called it, because it then has no name.
  */
-export function calledAs(): Pick<CallNote, 'name' | 'isMethod'> | null {
+export function calledAs(): Pick<CallAnnotation, 'name' | 'isMethod'> | null {
   const frame = levels(1, calledAs)[0];
   if (frame === undefined) return { name: '', isMethod: false };
-  return frame.getFunctionName() === LIBRARY_CALL ? null : noteOf(frame);
+  return frame.getFunctionName() === LIBRARY_CALL ? null : annotationOf(frame);
 }
 
 /** Returns 'chunk:line: ' of the position where JavaScript itself threw an error. */
@@ -95,7 +95,7 @@ function prefix(location: SourceLocation | null | undefined): string {
 
 function caller(level: number): SourceLocation | null | undefined {
   const frame = levels(level, caller)[level - 1];
-  return frame === undefined || (level > 1 && noteOf(frame).isLast) ? undefined : locationOf(frame);
+  return frame === undefined || (level > 1 && annotationOf(frame).isLast) ? undefined : locationOf(frame);
 }
 
 /**

@@ -13,7 +13,7 @@ const MANTISSA_BITS = 52n;
 const MAX_FIXED = 1e21;
 
 /** Returns n · 10^places, rounded half to even. */
-function steps(n: number, places: number): bigint {
+function scaleAndRound(n: number, places: number): bigint {
   float[0] = n;
   const biased = bits[0]! >> MANTISSA_BITS;
   const fraction = bits[0]! & ((1n << MANTISSA_BITS) - 1n);
@@ -36,7 +36,7 @@ export function fixedDigits(n: number, places: number): string {
     const whole = n < Number.MAX_SAFE_INTEGER ? `${n}` : `${BigInt(n)}`;
     return places === 0 ? whole : `${whole}.${'0'.repeat(places)}`;
   }
-  const text = `${steps(n, places)}`.padStart(places + 1, '0');
+  const text = `${scaleAndRound(n, places)}`.padStart(places + 1, '0');
   return places === 0 ? text : `${text.slice(0, -places)}.${text.slice(-places)}`;
 }
 
@@ -50,7 +50,7 @@ export function exponentialDigits(n: number, places: number): string {
   // Determine the unrounded exponent: with 20 places, a number never rounds up to the next power of 10.
   const exact = n.toExponential(20);
   let exponent = Number(exact.slice(exact.indexOf('e') + 1));
-  const digits = `${steps(n, places - exponent)}`;
+  const digits = `${scaleAndRound(n, places - exponent)}`;
   if (digits.length > places + 1) exponent++;
   const fraction = places === 0 ? '' : `.${digits.slice(1, places + 1)}`;
   return `${digits[0]}${fraction}e${exponent < 0 ? '' : '+'}${exponent}`;

@@ -59,7 +59,7 @@ export class TableCursor {
     const { hash } = this.table;
     if (hash === null) return false;
     if (this.entries === null) {
-      this.table.forgetFirstRemoved(hash);
+      this.table.purgeLeadingTombstones(hash);
       this.entries = hash.entries();
       this.left = hash.size;
     }

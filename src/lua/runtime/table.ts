@@ -12,7 +12,7 @@
  * starts with them.
  */
 
-import { lastArrayKey } from './array-share.ts';
+import { lastArrayKey } from './array-sizing.ts';
 import { allocate, checkArrayLength, spend } from './limits.ts';
 import { LuaError } from './lua-errors.ts';
 import type { LuaValue } from './lua-values.ts';
@@ -24,9 +24,9 @@ const TABLE_BYTES = 100;
 const ELEMENT_BYTES = 8;
 const ENTRY_BYTES = 40;
 /** The minimum number of integer keys before the array part may grow across gaps. */
-const FEWEST_GATHERED = 16;
+const MIN_KEYS_FOR_GAPS = 16;
 /** Up to this many tombstones are never purged. */
-const KEPT_REMOVED = 16;
+const KEPT_TOMBSTONES = 16;
 /** Moving 32 values within an array costs one step. */
 const MOVED_PER_STEP_LOG2 = 5;
 const READONLY = 'Attempt to modify a readonly table';
@@ -129,13 +129,13 @@ export class LuaTable {
       allocate(ENTRY_BYTES);
       return;
     }
-    if (this.removed > KEPT_REMOVED && this.removed * 2 > hash.size && !hash.has(key)) this.forgetRemoved(hash);
+    if (this.removed > KEPT_TOMBSTONES && this.removed * 2 > hash.size && !hash.has(key)) this.purgeTombstones(hash);
     const { size } = hash;
     hash.set(key, value);
     if (hash.size !== size) allocate(ENTRY_BYTES);
   }
 
-  private forgetRemoved(hash: Map<LuaValue, LuaValue>): void {
+  private purgeTombstones(hash: Map<LuaValue, LuaValue>): void {
     spend(hash.size);
     this.hasLostKeys = false;
     for (const [key, value] of hash) if (value === undefined) hash.delete(key);
@@ -146,8 +146,8 @@ export class LuaTable {
    * Deletes the tombstones before the first live key. Otherwise a loop that empties a table with `next(t)` would skip
    * over them on every call.
    */
-  forgetFirstRemoved(hash: Map<LuaValue, LuaValue>): void {
-    if (this.removed <= KEPT_REMOVED) return;
+  purgeLeadingTombstones(hash: Map<LuaValue, LuaValue>): void {
+    if (this.removed <= KEPT_TOMBSTONES) return;
     for (const [key, value] of hash) {
       if (value !== undefined) break;
       spend(1);
@@ -173,7 +173,7 @@ export class LuaTable {
   private setInteger(key: number, value: LuaValue): void {
     const { array } = this;
     const gap = key - array.length - 1;
-    if (array.length >= FEWEST_GATHERED && (this.gaps + gap) * 4 <= key * 3) {
+    if (array.length >= MIN_KEYS_FOR_GAPS && (this.gaps + gap) * 4 <= key * 3) {
       checkArrayLength(key);
       spend(gap);
       allocate((gap + 1) * ELEMENT_BYTES);
@@ -188,7 +188,7 @@ export class LuaTable {
     if (this.hash!.size === size) return;
     this.integers++;
     const isPowerOfTwo = (this.integers & (this.integers - 1)) === 0;
-    if (isPowerOfTwo && this.integers >= FEWEST_GATHERED) this.gatherIntegers();
+    if (isPowerOfTwo && this.integers >= MIN_KEYS_FOR_GAPS) this.gatherIntegers();
   }
 
   /** Moves all integer keys up to `last` into the array. */

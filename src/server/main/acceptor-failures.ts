@@ -4,7 +4,7 @@
  */
 
 import { exceptionError, exceptionLogText } from '../../engine/api/errors.ts';
-import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
+import type { AcceptorRequest, Requester } from '../../engine/api/session/acceptor-requests.ts';
 import { ServerEndedError } from '../../env/host.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { FromWorker } from '../threads/thread-messages.ts';
@@ -24,7 +24,7 @@ const CORE_REQUESTS = [
   'users-changed',
 ] as const;
 
-type Request = AcceptorRequest & Asker;
+type Request = AcceptorRequest & Requester;
 
 /**
  * Maps each kind of request whose handler may throw to a function that returns the number of replies that the client
@@ -49,7 +49,7 @@ export interface FailureDeps {
  * Returns a copy of `handlers` in which the handlers of CORE_REQUESTS and `further` convert an exception into an error
  * reply. Such a handler must send its reply as its last step, or the client could receive two replies.
  */
-export function answeringFailures(
+export function withErrorReplies(
   handlers: MessageHandlers<FromWorker>,
   further: RecoverableRequests,
   deps: FailureDeps,

@@ -1,16 +1,16 @@
 /** The acceptor's handlers for the messages from workers (`FromWorker`). */
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
-import { failed } from '../../config/settings-config.ts';
+import { configSetError } from '../../config/settings-config.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
+import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';
 import { reloadJournals } from '../persistence/journal-reload.ts';
 import { awaitedElsewhere, type MessageHandlers } from '../threads/message-handlers.ts';
 import type { CoreFromWorker, FromWorker } from '../threads/thread-messages.ts';
 import type { Acceptor } from './acceptor.ts';
-import { answeringFailures } from './acceptor-failures.ts';
+import { withErrorReplies } from './acceptor-failures.ts';
 import { CANNOT_LOAD } from './startup.ts';
 
 const ignore = awaitedElsewhere;
@@ -19,7 +19,7 @@ const ignore = awaitedElsewhere;
 export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker> {
   const { startup, log, clientPause, shutdown, saving, supervisor } = acceptor;
   const answer =
-    (asker: Asker) =>
+    (asker: Requester) =>
     (reply: string): void =>
       acceptor.answer(asker, reply);
   const own: MessageHandlers<CoreFromWorker> = {
@@ -42,8 +42,8 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : `-${ERR.NO_SHUTDOWN}\r\n`),
     listen: async (message) => answer(message)(await listen(acceptor)),
     resize: async (message) => {
-      const errorText = await acceptor.pool.follow();
-      answer(message)(errorText === null ? await listen(acceptor) : `-${failed('workers', errorText)}\r\n`);
+      const errorText = await acceptor.pool.applySettings();
+      answer(message)(errorText === null ? await listen(acceptor) : `-${configSetError('workers', errorText)}\r\n`);
     },
     'move-shard': (message) => answer(message)(acceptor.pool.moveShard(message.shard, message.to)),
     save: (message) => saving.save(message.how, answer(message)),
@@ -70,7 +70,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   };
   const handlers = Object.assign(own, ...acceptor.featureParts.map(({ messages }) => messages));
   const recoverable = Object.assign({}, ...acceptor.featureParts.map((part) => part.recoverable));
-  return answeringFailures(handlers, recoverable, {
+  return withErrorReplies(handlers, recoverable, {
     holdsLatch: () => heldByMe(acceptor.access.latches) >= 0,
     warn: (text) => log.line('warning', text),
     answer: (request, reply) => answer(request)(reply),
@@ -79,15 +79,15 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
 
 /** Opens and closes listening sockets to match the current settings. Returns the RESP reply for CONFIG SET. */
 async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
-  const failure = await listeners.follow();
+  const failure = await listeners.applySettings();
   if (failure === null) for (const part of featureParts) await part.afterListen?.();
-  return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
+  return failure === null ? '+OK\r\n' : `-${configSetError(failure.setting, failure.reason)}\r\n`;
 }
 
 /** Runs DEBUG RELOAD or DEBUG LOADAOF: discards the data in memory and loads it again. Returns the RESP reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
-  if (acceptor.dataKeeper !== undefined) return `-${acceptor.dataKeeper.reloadError}\r\n`;
+  if (acceptor.durabilityProvider !== undefined) return `-${acceptor.durabilityProvider.reloadError}\r\n`;
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is already being loaded\r\n';
   // Reject a reload during shutdown: the final snapshot would contain only the keys loaded so far.
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';

@@ -14,7 +14,7 @@ import type { Users } from '../../engine/acl/users.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { usageConflict } from '../../engine/api/key-usage-setting.ts';
 import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
-import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
+import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
 import { threadUsers } from '../../engine/api/session/thread-users.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Log } from '../../engine/stats/log.ts';
@@ -28,13 +28,13 @@ import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { unknownShardError } from '../../storage/journal/journal-policies.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
-import { NOTICES, SocketPassage, socketWay } from '../net/passage/socket-passage.ts';
+import { NOTICES, SocketPassage, socketPassingMode } from '../net/passage/socket-passage.ts';
 import { readerWorks } from '../net/socket-adoption.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { openSslError } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
-import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
+import { CommitLogManager } from '../persistence/commit-log-manager.ts';
 import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/data-directory.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
@@ -60,7 +60,7 @@ import { acceptorHandlers } from './acceptor-messages.ts';
 import { acceptorTasks } from './acceptor-tasks.ts';
 import { ConnectionRouter } from './connection-router.ts';
 import { ContainerWatch, measureMemory } from './container-watch.ts';
-import type { DataKeeper, MainFeatures, MainPart, PreparedStart } from './feature.ts';
+import type { DurabilityProvider, MainFeatures, MainPart, PreparedStart } from './feature.ts';
 import { JournalThreads } from './journal-threads.ts';
 import { LatchHoldReport } from './latch-hold-report.ts';
 import { NewConnections } from './new-connections.ts';
@@ -108,7 +108,7 @@ export class Acceptor {
   readonly saving: Saving;
   readonly freePages: FreePages;
   readonly journalThreads: JournalThreads;
-  readonly commitLog: CommitLogKeeper;
+  readonly commitLog: CommitLogManager;
   readonly directoryWatch: DirectoryWatch;
   readonly latchHolds: LatchHoldReport;
   readonly clientPause: ClientPause;
@@ -150,8 +150,8 @@ export class Acceptor {
     const wanted = settings.number('shards');
     // Only an explicitly configured shard count is enforced on an existing data set. A default, such as the library's
     // single shard, applies only to a new data set.
-    const insists = wanted !== 0 && loaded.mentioned.has('shards');
-    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wantedShards(wanted), insists));
+    const isShardCountExplicit = wanted !== 0 && loaded.mentioned.has('shards');
+    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wantedShards(wanted), isShardCountExplicit));
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);
     this.firstWorkers = workerLinks;
@@ -186,7 +186,7 @@ export class Acceptor {
     });
     this.clientRecords = new ClientRecords(memory.clients, -1);
     const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));
-    this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketWay());
+    this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketPassingMode());
     const supervisor = (this.supervisor = new Supervisor({
       onMessage: (message) => handleMessage(handlers, message, host),
       onDeath: host.guard((text) => this.shutdown.die(text), undefined),
@@ -203,9 +203,9 @@ export class Acceptor {
       thread: this.threads + 1,
       isMemoryShort: () => this.containerWatch.isNear,
       changes: () => counters.sum('changes'),
-      isBehind: () => this.dataKeeper?.isBehind() === true,
-      isDiskFull: () => this.dataKeeper?.isDiskFull() === true,
-      hasDataKeeper: () => this.dataKeeper !== undefined,
+      isBehind: () => this.durabilityProvider?.isBehind() === true,
+      isDiskFull: () => this.durabilityProvider?.isDiskFull() === true,
+      hasDurabilityProvider: () => this.durabilityProvider !== undefined,
       libraries: () => runningScripts.libraryCodes(),
       streamPosition: () => this.stream.position(),
       aux: () => [
@@ -224,12 +224,12 @@ export class Acceptor {
       saves,
       journal,
       snapshots,
-      dataKeeper: () => this.dataKeeper,
+      durabilityProvider: () => this.durabilityProvider,
     });
     this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
     log.isReplica = () => this.stream.follows;
-    this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal, snapshots });
+    this.commitLog = new CommitLogManager({ host, settings, log, access, memory: journal, snapshots });
     this.directoryWatch = new DirectoryWatch({ host, settings, log, access, memory: journal, snapshots });
     this.shutdown = new Shutdown({
       host,
@@ -313,15 +313,15 @@ export class Acceptor {
   }
 
   /** The feature component that provides durability, or undefined if the AOF provides it. */
-  get dataKeeper(): DataKeeper | undefined {
-    return this.featureParts.find((part) => part.dataKeeper !== undefined)?.dataKeeper;
+  get durabilityProvider(): DurabilityProvider | undefined {
+    return this.featureParts.find((part) => part.durabilityProvider !== undefined)?.durabilityProvider;
   }
 
   /**
    * Sends a reply (RESP in latin1) to the parked client that issued a request. If `isLast` is set, the connection
    * closes after the reply.
    */
-  answer({ worker, session }: Asker, reply: string, isLast = false): void {
+  answer({ worker, session }: Requester, reply: string, isLast = false): void {
     this.supervisor.send(worker, { kind: 'answer', session, reply, isLast });
   }
 
@@ -342,7 +342,7 @@ export class Acceptor {
     // Moving connections requires the static read buffer: a socket that uses `data` events may have buffered input
     // internally.
     this.router.canMove =
-      staticReader === true && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
+      staticReader === true && this.sockets.mode === 'transfer' && this.firstWorkers[0].isLocal !== true;
     const usesUring = (this.usesUring = startup.choosesUring());
     if (usesUring) startup.probeOpenSsl();
     await this.listen();
@@ -401,9 +401,9 @@ export class Acceptor {
       'notice',
       `${workers} workers, ${access.spaces.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`,
     );
-    const notice = NOTICES[this.sockets.way];
+    const notice = NOTICES[this.sockets.mode];
     if (notice !== '') log.line('notice', notice);
-    for (const line of startSummary(settings, (kind) => listeners.addressesOf(kind), this.dataKeeper?.durability))
+    for (const line of startSummary(settings, (kind) => listeners.addressesOf(kind), this.durabilityProvider?.durability))
       log.line('notice', line);
     for (const { name } of listenersOf(settings)) log.line('notice', `Ready to accept connections ${name}`);
   }
@@ -424,7 +424,7 @@ export class Acceptor {
       saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
-      dataDirectory.fence();
+      dataDirectory.writeGuard();
       if (dataDirectory.hasDataSet) recordClaim(access.process, dataDirectory.location);
       if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(dataSetLocation(this.settings), journal.shards);
     } catch (error) {
@@ -438,7 +438,7 @@ export class Acceptor {
     // Read the configured port first: if listening fails, the setting is reverted to the port that is open, which is
     // none.
     const port = this.settings.number('port');
-    const failure = await this.listeners.follow();
+    const failure = await this.listeners.applySettings();
     if (failure === null) return;
     this.startup.fatalPort(failure.setting === 'port' ? `${failure.fatal} ${portAdvice(port)}` : failure.fatal);
   }

@@ -109,7 +109,7 @@ export class ContainerWatch {
 
   /** Measures the process's memory and publishes the data size bounds to the workers. `nowMs` is the monotonic time. */
   tick(nowMs: number): void {
-    if (nowMs >= this.nextReadMs) this.followLimit(nowMs);
+    if (nowMs >= this.nextReadMs) this.refreshLimit(nowMs);
     const { limitBytes, deps } = this;
     if (limitBytes === 0) return;
     const reserve = Math.min(Math.max(limitBytes * RESERVE_SHARE, MIN_RESERVE_BYTES), limitBytes / 4);
@@ -124,7 +124,7 @@ export class ContainerWatch {
     if (use.neededBytes > soft - MIB) this.warnOfLimit(use, nowMs);
   }
 
-  private followLimit(nowMs: number): void {
+  private refreshLimit(nowMs: number): void {
     const { readLimit, log, shared } = this.deps;
     this.nextReadMs = nowMs + READ_LIMIT_MS;
     const bytes = readLimit();
@@ -160,15 +160,15 @@ export class ContainerWatch {
    * Logs a warning, once per value of maxmemory, if maxmemory exceeds the `availableBytes` that the container leaves
    * for data.
    */
-  private checkMaxmemory(roomBytes: number): void {
+  private checkMaxmemory(availableBytes: number): void {
     const maxmemory = this.deps.maxmemory();
     if (maxmemory === this.checkedMaxmemory) return;
     this.checkedMaxmemory = maxmemory;
-    if (maxmemory === 0 || maxmemory <= roomBytes) return;
+    if (maxmemory === 0 || maxmemory <= availableBytes) return;
     this.deps.log.line(
       'warning',
       `maxmemory ${humanBytes(maxmemory)} does not fit into the container's memory limit of ${humanBytes(this.limitBytes)}, ` +
-        `which leaves about ${humanBytes(Math.max(0, Math.floor(roomBytes)))} for data. Lower maxmemory, or raise the limit.`,
+        `which leaves about ${humanBytes(Math.max(0, Math.floor(availableBytes)))} for data. Lower maxmemory, or raise the limit.`,
     );
   }
 

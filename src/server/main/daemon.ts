@@ -47,7 +47,7 @@ export async function startDaemon(input: Uint8Array): Promise<number> {
 /**
  * Signals the parent process, which waits in `startDaemon`, that it may exit. Nothing reads standard error afterwards.
  */
-export function releaseStarter(): void {
+export function releaseParent(): void {
   process.stderr.on('error', () => {});
   process.stderr.write(STARTED);
 }

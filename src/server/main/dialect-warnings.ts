@@ -6,7 +6,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 
-const QUIET_MS = 60_000;
+const MIN_WARNING_INTERVAL_MS = 60_000;
 
 /** Returns the periodic task that logs new omissions, at most once per MIN_WARNING_INTERVAL_MS. */
 export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick<Log, 'line'>): PeriodicTask {
@@ -23,7 +23,7 @@ export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick
         'because its dialect does not support them. See the settings repl-dialect and dump-dialect',
     );
     reported = omissions;
-    quietUntilMs = nowMs + QUIET_MS;
+    quietUntilMs = nowMs + MIN_WARNING_INTERVAL_MS;
   };
   return { name: 'warn of data that peers could not take', everyMs: 1000, run };
 }

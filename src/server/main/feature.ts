@@ -64,7 +64,7 @@ export interface MainPart extends ShutdownHooks {
    */
   readonly recoverable?: RecoverableRequests;
   readonly tasks?: readonly PeriodicTask[];
-  readonly dataKeeper?: DataKeeper;
+  readonly durabilityProvider?: DurabilityProvider;
   /** Called when the ports are open and no worker has started. */
   beforeLoad?(): Promise<void>;
   /** Called after the data is loaded, while clients still receive LOADING errors. */
@@ -90,7 +90,7 @@ export interface MainPart extends ShutdownHooks {
 }
 
 /** A feature component that makes the data durable instead of the AOF. */
-export interface DataKeeper {
+export interface DurabilityProvider {
   /** Describes when a write is durable, for the startup log. */
   readonly durability: string;
   /** The error message with which DEBUG RELOAD fails. */

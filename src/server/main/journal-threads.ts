@@ -52,7 +52,7 @@ export class JournalThreads {
 
   /** Starts the journal thread. Throws a system error (with `syscall`) if there is not enough memory for the thread. */
   start(): void {
-    if (this.deps.memory.journal.feedsKeeper) return;
+    if (this.deps.memory.journal.hasDurabilityProvider) return;
     const { threads } = this.deps;
     const { journal, shared } = this.deps.memory;
     const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };

@@ -80,7 +80,7 @@ export interface NewConnectionsDeps {
 export class NewConnections {
   private readonly deps: NewConnectionsDeps;
   /** Per worker, the total number of connections ever assigned to it, minus those that moved to another worker. */
-  private readonly handed: Float64Array;
+  private readonly assigned: Float64Array;
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
   private readonly early: [socket: net.Socket, port: PortKind, nodePort: number][] = [];
@@ -88,7 +88,7 @@ export class NewConnections {
 
   constructor(deps: NewConnectionsDeps) {
     this.deps = deps;
-    this.handed = new Float64Array(deps.workers);
+    this.assigned = new Float64Array(deps.workers);
   }
 
   get waiting(): number {
@@ -113,13 +113,13 @@ export class NewConnections {
     else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket.remoteAddress ?? ''))
       this.refuse(socket, port, DENIED);
     else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
-    else if (nodePort >= 0 || !this.holdForNewWorker(socket, port)) this.hand(socket, port, nodePort);
+    else if (nodePort >= 0 || !this.holdForNewWorker(socket, port)) this.assign(socket, port, nodePort);
   }
 
-  private hand(socket: net.Socket, port: PortKind, nodePort: number): void {
+  private assign(socket: net.Socket, port: PortKind, nodePort: number): void {
     if (socket.destroyed) return;
     const worker = nodePort < 0 ? this.choose(port) : this.deps.workerOfNode(nodePort);
-    this.handed[worker]++;
+    this.assigned[worker]++;
     this.deps.send(worker, socket, port, nodePort);
   }
 
@@ -133,7 +133,7 @@ export class NewConnections {
     const forLoad = port === 'tls' && canMove() && movesTls() ? 1 : this.workersForFixed(1);
     // If all workers are stuck, request one more: a worker in a slow script cannot adopt such a connection, which may
     // carry SCRIPT KILL.
-    const workers = Math.max(forLoad, this.awake().length === 0 ? access.owners.inService + 1 : 1);
+    const workers = Math.max(forLoad, this.responsiveWorkers().length === 0 ? access.owners.inService + 1 : 1);
     if (!askForWorkers(workers)) return false;
     this.held.push({ socket, port, workers, sinceMs: clock.uptimeMs() });
     return true;
@@ -153,10 +153,10 @@ export class NewConnections {
   releaseHeld(): void {
     if (this.held.length === 0) return;
     const { askForWorkers, clock } = this.deps;
-    const oldestMs = this.awake().length === 0 ? Number.NEGATIVE_INFINITY : clock.uptimeMs() - MAX_HOLD_MS;
+    const oldestMs = this.responsiveWorkers().length === 0 ? Number.NEGATIVE_INFINITY : clock.uptimeMs() - MAX_HOLD_MS;
     for (const held of this.held.splice(0)) {
       if (held.sinceMs > oldestMs && askForWorkers(held.workers)) this.held.push(held);
-      else this.hand(held.socket, held.port, -1);
+      else this.assign(held.socket, held.port, -1);
     }
   }
 
@@ -165,16 +165,16 @@ export class NewConnections {
    * `to` is ANY_WORKER, out of service or stuck.
    */
   pass(from: number, to: number): number {
-    this.handed[from]--;
+    this.assigned[from]--;
     const takesIt = to !== ANY_WORKER && to < this.deps.access.owners.inService && !this.isStuck(to);
     const worker = takesIt ? to : this.choose('tcp');
-    this.handed[worker]++;
+    this.assigned[worker]++;
     return worker;
   }
 
   /** The number of open connections on all workers, plus those deferred until a new worker starts. */
   get open(): number {
-    return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), this.held.length);
+    return this.assigned.reduce((sum, _, worker) => sum + this.openOf(worker), this.held.length);
   }
 
   isStuck(worker: number, maxMs = STUCK_MS): boolean {
@@ -187,7 +187,7 @@ export class NewConnections {
   }
 
   /** Returns the workers in service that are not stuck. */
-  private awake(): number[] {
+  private responsiveWorkers(): number[] {
     return this.inService().filter((worker) => !this.isStuck(worker));
   }
 
@@ -204,7 +204,7 @@ export class NewConnections {
    * bits.
    */
   openOf(worker: number): number {
-    return (this.handed[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0;
+    return (this.assigned[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0;
   }
 
   /**
@@ -213,10 +213,10 @@ export class NewConnections {
    * they cannot always move when the load grows.
    */
   private choose(port: PortKind): number {
-    const awake = this.awake();
+    const responsiveWorkers = this.responsiveWorkers();
     const candidates =
-      awake.length > 0
-        ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.deps.serving() : undefined)
+      responsiveWorkers.length > 0
+        ? responsiveWorkers.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.deps.serving() : undefined)
         : this.inService();
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }

@@ -52,7 +52,7 @@ export function createProcessMemory(
   settings: SettingsStore,
   settingsMemory: SettingsMemory,
   firstWorkers: number,
-  { shards, isStriped = false, feedsKeeper = false, splitsBySlot = false }: Sharding & DataMode,
+  { shards, isStriped = false, hasDurabilityProvider = false, splitsBySlot = false }: Sharding & DataMode,
   startedMs: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
@@ -80,7 +80,7 @@ export function createProcessMemory(
       pools,
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
-      feedsKeeper,
+      hasDurabilityProvider,
     }),
     // Reserve enough client records for any value that CONFIG SET maxclients can accept, except under a low `ulimit
     // -v`.

@@ -8,10 +8,10 @@ import { enumWord } from '../../config/settings-table.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { sendToManager } from '../../env/notify-socket.ts';
-import { isDaemon, releaseStarter } from './daemon.ts';
+import { isDaemon, releaseParent } from './daemon.ts';
 
 /** The interval at which systemd's startup timeout is extended while the data is loading. */
-const STILL_THERE_MS = 10_000;
+const EXTEND_TIMEOUT_INTERVAL_MS = 10_000;
 
 /**
  * Notifies systemd, upstart, or the parent process of a daemonized server. Under upstart, `ready` stops the process
@@ -24,13 +24,13 @@ export class ServiceManager {
   private timeout: NodeJS.Timeout | undefined;
   private hasFailed = false;
   /** True while the parent process that daemonized this server is still waiting for it. */
-  private hasStarter: boolean;
+  private isParentWaiting: boolean;
 
   constructor(settings: SettingsStore, log: Log) {
     this.kind = supervisorOf(settings, process.env);
     this.wanted = enumWord('supervised', settings.number('supervised'));
     this.log = log;
-    this.hasStarter = settings.flag('daemonize') && isDaemon();
+    this.isParentWaiting = settings.flag('daemonize') && isDaemon();
   }
 
   loading(): void {
@@ -42,7 +42,7 @@ export class ServiceManager {
     if (kind !== 'systemd') return;
     this.send('STATUS=Skein is loading...\n');
     // Keep extending the timeout, or systemd would kill a server that loads for longer than TimeoutStartSec.
-    this.timeout = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * STILL_THERE_MS * 1000}\n`), STILL_THERE_MS);
+    this.timeout = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * EXTEND_TIMEOUT_INTERVAL_MS * 1000}\n`), EXTEND_TIMEOUT_INTERVAL_MS);
     this.timeout.unref();
   }
 
@@ -51,8 +51,8 @@ export class ServiceManager {
    * errors.
    */
   accepting(): void {
-    if (this.hasStarter) releaseStarter();
-    this.hasStarter = false;
+    if (this.isParentWaiting) releaseParent();
+    this.isParentWaiting = false;
   }
 
   ready(): void {

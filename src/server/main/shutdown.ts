@@ -27,7 +27,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
-import { workUnderWay } from '../persistence/data-set-lock.ts';
+import { dataSetLockHolder } from '../persistence/data-set-lock.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
@@ -45,8 +45,8 @@ const JOURNAL_STOP_AT_EXIT_MS = 2000;
  * True under `npm start`, where Ctrl-C arrives twice: from the terminal, and forwarded by npm. A second signal within
  * DUPLICATE_SIGNAL_MS is then ignored.
  */
-const HAS_ECHO = process.env['npm_lifecycle_event'] === 'start';
-const ECHO_MS = 1000;
+const MAY_DUPLICATE_SIGNAL = process.env['npm_lifecycle_event'] === 'start';
+const DUPLICATE_SIGNAL_MS = 1000;
 
 /** A feature's hooks for a clean shutdown, in call order. SHUTDOWN NOW skips `drain` and `handOver`. */
 export interface ShutdownHooks {
@@ -150,15 +150,15 @@ export class Shutdown {
     const { log, settings, host } = this.deps;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
     const nowMs = host.clock.uptimeMs();
-    if (HAS_ECHO && nowMs - this.signalledMs < ECHO_MS) return;
+    if (MAY_DUPLICATE_SIGNAL && nowMs - this.signalledMs < DUPLICATE_SIGNAL_MS) return;
     if (!isFirst && (this.begun || this.control.state !== 0)) {
       log.line('warning', `Received ${name} again, exiting now without waiting for anything`);
-      this.leave(1);
+      this.exitNow(1);
     }
     this.signalledMs = nowMs;
     if (this.isLoading) {
       log.line('warning', `Received ${name} during loading, exiting now`);
-      host.watch(this.leaveWhileLoading());
+      host.watch(this.exitWhileLoading());
       return;
     }
     log.line('warning', `Received ${name} scheduling shutdown...`);
@@ -174,12 +174,12 @@ export class Shutdown {
    */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
     const { log, access, supervisor, hooks } = this.deps;
-    if (this.isLoading) return this.leaveWhileLoading();
+    if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
       // only with SHUTDOWN NOSAVE.
       log.line('warning', 'A script is busy: exiting now, without waiting for it to finish');
-      this.leave(0);
+      this.exitNow(0);
     }
     this.forced = this.forced || request.force;
     if (this.begun) {
@@ -201,14 +201,14 @@ export class Shutdown {
     Atomics.store(access.process, PROCESS.stopping, 1);
     this.refusals.push(refuse);
     log.line('warning', 'User requested shutdown...');
-    if (!request.now) for (const hook of hooks) if ((await hook.drain?.()) === false) return this.goOn();
+    if (!request.now) for (const hook of hooks) if ((await hook.drain?.()) === false) return this.resumeServing();
     this.isHandingOver = true;
     if (!request.now) for (const hook of hooks) await hook.handOver?.();
     this.isHandingOver = false;
     this.deps.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
     await this.deps.stopSaving();
-    if (!(await this.saved(request))) return this.goOn();
+    if (!(await this.saveFinalSnapshot(request))) return this.resumeServing();
     this.deps.stopListening();
     for (const hook of hooks) await hook.beforeStop?.();
     await this.quiesce();
@@ -232,7 +232,7 @@ export class Shutdown {
   }
 
   /** Returns to serving after the shutdown has failed or was aborted. */
-  private goOn(): void {
+  private resumeServing(): void {
     this.begun = this.forced = false;
     Atomics.store(this.deps.access.process, PROCESS.stopping, 0);
     this.signalledMs = Number.NEGATIVE_INFINITY;
@@ -255,7 +255,7 @@ export class Shutdown {
    * Saves the final snapshot if one was requested, or by default if save points are configured and the AOF is off.
    * Returns false if the save failed and the shutdown must be cancelled.
    */
-  private async saved(request: ShutdownRequest): Promise<boolean> {
+  private async saveFinalSnapshot(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.deps;
     const wanted = request.save ?? (settings.text('save') !== '' && this.control.policy(0) === POLICY.none);
     if (!wanted) return true;
@@ -310,7 +310,7 @@ export class Shutdown {
   stopAtExit(): boolean {
     const { control } = this;
     const { host, access, hasJournalThread } = this.deps;
-    if (this.isLoading || workUnderWay(access.process) !== 0) return false;
+    if (this.isLoading || dataSetLockHolder(access.process) !== 0) return false;
     this.deps.stopListening();
     if (control.stopped() || !hasJournalThread()) return true;
     control.stop();
@@ -323,7 +323,7 @@ export class Shutdown {
    * Exits while data is loading. During the initial load there is nothing to write. During DEBUG RELOAD all changes
    * have been written, but may still need an fsync.
    */
-  private async leaveWhileLoading(): Promise<void> {
+  private async exitWhileLoading(): Promise<void> {
     if (this.begun) return;
     this.begun = true;
     if (this.served) await this.finish();
@@ -331,7 +331,7 @@ export class Shutdown {
     this.deps.host.exit(0, '');
   }
 
-  private leave(code: number): never {
+  private exitNow(code: number): never {
     // Stop listening first, so that clients whose connections close cannot reconnect.
     this.deps.stopListening();
     writeOutJournals(this.deps.journal);
@@ -371,7 +371,7 @@ export class Shutdown {
     const shard = this.poisoned();
     const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left partially modified) `}${this.deps.log.shown(text)}`;
     this.report(shown);
-    this.deps.host.complain(`=== ${shown}`);
+    this.deps.host.printError(`=== ${shown}`);
     writeOutJournals(this.deps.journal);
     this.deps.host.exit(1, shown);
   }

@@ -73,5 +73,5 @@ function checkRenames({ values, locations }: LoadedSettings, commands: CommandTa
   const refused = renameCommands(commands.copy(), renames);
   if (refused === null) return;
   const location = locations.get('rename-command')?.[refused.index];
-  throw new SettingsError(`${location}: 'rename-command' cannot be obeyed: ${refused.errorText}.`);
+  throw new SettingsError(`${location}: 'rename-command' cannot be applied: ${refused.errorText}.`);
 }

@@ -18,7 +18,7 @@ const FSYNC: Readonly<Record<string, string>> = {
 export function startSummary(
   settings: SettingsStore,
   addressesOf: (kind: PortKind) => readonly AddressInfo[],
-  keeperDurability: string | undefined,
+  providerDurability: string | undefined,
 ): string[] {
   const socket = settings.path('unixsocket');
   const sockets = [
@@ -29,7 +29,7 @@ export function startSummary(
   return [
     `Listening on ${sockets.join(', ') || 'no port for Redis clients'}`,
     `Data directory: ${settings.path('dir')}`,
-    `Durability: ${keeperDurability ?? durability(settings)}`,
+    `Durability: ${providerDurability ?? durability(settings)}`,
     ...FEATURE_PORTS.map((port) => port.startLine(addressesOf(port.name))),
   ];
 }

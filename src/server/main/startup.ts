@@ -53,7 +53,7 @@ export class Startup {
       writeFileSync(path, '', { flag: 'a' });
     } catch (error) {
       const errorText = `Can't open the log file: ${(error as Error).message}`;
-      host.complain(errorText);
+      host.printError(errorText);
       host.exit(1, errorText);
     }
     return logSink(path, host);
@@ -153,7 +153,7 @@ export class Startup {
 
   private end(text: string): never {
     this.log.line('warning', text);
-    if (this.settings.path('logfile') !== '' || isDaemon()) this.host.complain(this.log.shown(text));
+    if (this.settings.path('logfile') !== '' || isDaemon()) this.host.printError(this.log.shown(text));
     if (!this.hasWriters) claimsOf(this.host).releaseAll();
     this.host.exit(1, text);
   }

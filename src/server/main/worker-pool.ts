@@ -71,12 +71,12 @@ export class WorkerPool {
    * Resizes the pool to the range that the settings allow. Resolves with null on success, or with an error message.
    * Does not wait for surplus threads to exit.
    */
-  follow(): Promise<string | null> {
+  applySettings(): Promise<string | null> {
     const { min, max } = this.range;
     const { owners } = this.acceptor.access;
     const allowed = (): number => Math.min(Math.max(owners.inService, min), max);
     if (this.changes === 0 && allowed() === owners.inService) return Promise.resolve(null);
-    return this.inTurn(() => this.resize(allowed()));
+    return this.enqueueChange(() => this.resize(allowed()));
   }
 
   /** Requests a total of `workers` workers. Returns true if additional workers will enter service. */
@@ -98,7 +98,7 @@ export class WorkerPool {
     const useful = Math.min(this.range.max, owners.ofShard.length);
     if (useful <= owners.inService) return;
     const wanted = this.recordNeed(Math.min(Math.ceil(bytes() / LOAD_BYTES_PER_WORKER), useful));
-    if (wanted > owners.inService) await this.inTurn(() => this.resize(Math.min(wanted, this.range.max)));
+    if (wanted > owners.inService) await this.enqueueChange(() => this.resize(Math.min(wanted, this.range.max)));
   }
 
   /**
@@ -111,7 +111,7 @@ export class WorkerPool {
     if (this.changes > 0 || shutdown.hasBegun) return;
     if (wanted !== access.owners.inService) return this.changeTo(wanted);
     for (const worker of access.owners.running())
-      if (this.mayEnd(worker)) host.watch(this.inTurn(() => this.end(worker)));
+      if (this.mayEnd(worker)) host.watch(this.enqueueChange(() => this.end(worker)));
   }
 
   /** Runs DEBUG MOVE-SHARD. Returns the RESP reply. */
@@ -126,7 +126,7 @@ export class WorkerPool {
   private changeOwners(owners: ArrayLike<number>, inService: number): void {
     const { access, host, listeners } = this.acceptor;
     access.owners.change(owners, inService);
-    host.watch(listeners.followOwners());
+    host.watch(listeners.publishOwners());
     // Wake the workers: one in idle mode computed its sleep time from the expiry times in the shards that it owned
     // before.
     access.wakeWorkers();
@@ -157,10 +157,10 @@ export class WorkerPool {
 
   private changeTo(workers: number): void {
     const { host, newConnections } = this.acceptor;
-    host.watch(this.inTurn(() => this.resize(workers)).then(() => newConnections.releaseHeld()));
+    host.watch(this.enqueueChange(() => this.resize(workers)).then(() => newConnections.releaseHeld()));
   }
 
-  private inTurn<T>(change: () => Promise<T>): Promise<T> {
+  private enqueueChange<T>(change: () => Promise<T>): Promise<T> {
     this.changes++;
     return (this.lastChange = this.lastChange.then(change).finally(() => this.changes--));
   }

@@ -23,7 +23,7 @@ export interface ConnectionLimits {
   /** The maximum size of one reply, and of all unsent output of a client that has no hard limit. */
   replyBytes: number;
   /** True if maxmemory is set. Unread output then causes key evictions, so replies are produced in smaller batches. */
-  isFrugal: boolean;
+  conservesMemory: boolean;
   /** A batch ends once it has produced this many bytes of output. */
   batchBytes: number;
   /** The output limits, indexed by OUTPUT_CLASS. */
@@ -49,7 +49,7 @@ const BATCH_BYTES = 1 << 20;
  * The batch size limit with maxmemory. A write of this size still costs far more than the event loop iterations between
  * two batches.
  */
-const FRUGAL_BATCH_BYTES = 64 * 1024;
+const SMALL_BATCH_BYTES = 64 * 1024;
 
 /** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */
 export function newConnectionLimits(): ConnectionLimits {
@@ -58,7 +58,7 @@ export function newConnectionLimits(): ConnectionLimits {
     queryBytes: 0,
     bulkBytes: 0,
     replyBytes: replyLimitFor(0),
-    isFrugal: false,
+    conservesMemory: false,
     batchBytes: BATCH_BYTES,
     output,
   };
@@ -69,8 +69,8 @@ export function readConnectionLimits(settings: SettingsStore, into: ConnectionLi
   into.queryBytes = settings.number('client-query-buffer-limit');
   into.bulkBytes = settings.number('proto-max-bulk-len');
   into.replyBytes = replyLimitFor(into.bulkBytes);
-  into.isFrugal = settings.number('maxmemory') !== 0;
-  into.batchBytes = into.isFrugal ? FRUGAL_BATCH_BYTES : BATCH_BYTES;
+  into.conservesMemory = settings.number('maxmemory') !== 0;
+  into.batchBytes = into.conservesMemory ? SMALL_BATCH_BYTES : BATCH_BYTES;
   const first = INDEX['client-output-buffer-limit'];
   for (let i = 0; i < into.output.length; i++) {
     const at = first + i * OUTPUT_LIMIT_NUMBERS;

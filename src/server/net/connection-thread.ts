@@ -34,7 +34,7 @@ export interface ConnectionThread {
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
   readonly loadMeter: { recordBatch(connection: Connection, ms: number): void };
   /** Transfers a connection and its unparsed input to worker `to`. Called instead of `forget`. */
-  sendAway(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void;
+  transferConnection(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void;
   /** Returns the monotonic time in ms, and refreshes `limits`. */
   readClock(): number;
   /** Called once when the connection has closed. */

@@ -47,7 +47,7 @@ import { UnparsedInput } from './unparsed-input.ts';
 const COMMANDS_PER_CLOCK = 64;
 
 /** The value of `destination` while no move is requested. */
-const STAYS = -2;
+const NO_DESTINATION = -2;
 
 /** Serves one client on a worker: runs its commands in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {
@@ -75,7 +75,7 @@ export class Connection implements Peer, OutputOwner {
   /** True if this kind of socket cannot move to another thread. */
   readonly isFixed: boolean;
   /** The worker that the connection is to move to, or STAYS. */
-  private destination = STAYS;
+  private destination = NO_DESTINATION;
   private hasLoggedIn = false;
   /** The last result of PipelineReader.expect. */
   private expected = NOT_EXPECTED;
@@ -176,7 +176,7 @@ export class Connection implements Peer, OutputOwner {
    * sending an error reply if `answers` is set.
    */
   private keep(buf: Buffer, start: number, end: number, answers = false): void {
-    const isBrief = this.hasBacklog && !this.thread.limits.isFrugal;
+    const isBrief = this.hasBacklog && !this.thread.limits.conservesMemory;
     try {
       this.input.keep(buf, start, end, this.frameBytes, isBrief);
       this.checkInput(0);
@@ -303,7 +303,7 @@ export class Connection implements Peer, OutputOwner {
           ctx.openBudget = null;
           untilClock = 0;
         }
-        if (session.tracking !== null && thread.pushes.log.hasNews()) {
+        if (session.tracking !== null && thread.pushes.log.hasNewRecords()) {
           this.takeInvalidations();
           if (this.closed) return end;
         }
@@ -343,7 +343,7 @@ export class Connection implements Peer, OutputOwner {
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, output, socket } = this;
     // Cancel a pending move: it cannot complete before the script ends, and this connection may send SCRIPT KILL.
-    if (this.isLeaving) this.moveTo(STAYS);
+    if (this.isLeaving) this.moveTo(NO_DESTINATION);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
     const end = socket.readNow(buf);
@@ -388,7 +388,7 @@ export class Connection implements Peer, OutputOwner {
   private endBatch(start: number, isLate = false): void {
     const { reply, outbox, pushes } = this.thread;
     const made = reply.pos - start;
-    if (reply.isCut || (made > 0 && made > this.output.hardCapacity())) {
+    if (reply.isTruncated || (made > 0 && made > this.output.hardCapacity())) {
       reply.rewind(start);
       this.closeOverOutput();
     }
@@ -439,7 +439,7 @@ export class Connection implements Peer, OutputOwner {
     batchClock.expire();
     const start = reply.pos;
     spliced?.show(start);
-    reply.rawOrCut(replyBytes);
+    reply.rawOrTruncate(replyBytes);
     session.parked = false;
     this.parkedBytes = 0;
     if (session.closeAfterReply) this.ending = true;
@@ -457,7 +457,7 @@ export class Connection implements Peer, OutputOwner {
     const { reply } = this.thread;
     const at = reply.pos;
     this.session.nowMs = this.thread.readClock();
-    reply.rawOrCut(buf, start, end);
+    reply.rawOrTruncate(buf, start, end);
     this.endBatch(at);
   }
 
@@ -546,7 +546,7 @@ export class Connection implements Peer, OutputOwner {
     for (const state of this.session.stateList) state.onOutputSent();
     this.recordOutput();
     if (this.ending) return this.endAfterOutput();
-    if (this.destination !== STAYS) this.scheduleResume();
+    if (this.destination !== NO_DESTINATION) this.scheduleResume();
     if (this.closed || !this.draining) return;
     // Update the last-activity time, so that a client that is reading does not hit the idle timeout.
     this.session.nowMs = this.thread.readClock();
@@ -571,7 +571,7 @@ export class Connection implements Peer, OutputOwner {
 
   private readonly resumeNow = (): void => {
     this.resumeScheduled = false;
-    if (this.destination !== STAYS) this.socket.flush();
+    if (this.destination !== NO_DESTINATION) this.socket.flush();
     if (this.isLeaving && this.output.bytes === 0) this.leave();
     this.resume();
   };
@@ -601,7 +601,7 @@ export class Connection implements Peer, OutputOwner {
    * socket: a client that is not reading may need to send more first, so its connection must not pause.
    */
   private get isLeaving(): boolean {
-    if (this.destination === STAYS || !this.session.isNeutral) return false;
+    if (this.destination === NO_DESTINATION || !this.session.isNeutral) return false;
     const hasPartialFrame = this.input.buf !== null && !this.hasBacklog;
     return !hasPartialFrame && this.output.pendingBytes === 0 && !this.inputEnded && !this.ending;
   }
@@ -609,14 +609,14 @@ export class Connection implements Peer, OutputOwner {
   private leave(): void {
     const { destination, input, session } = this;
     const socket = this.socket as ClientSocket;
-    this.destination = STAYS;
+    this.destination = NO_DESTINATION;
     if (!this.canMove || socket.isDestroyed || !input.canMove) return;
     const released = socket.release();
     const unparsed = input.takeWith(released.input);
     this.recordSizes();
     this.output.closed = true;
     session.peer = null;
-    this.thread.sendAway(session, released, unparsed, destination);
+    this.thread.transferConnection(session, released, unparsed, destination);
   }
 
   /** Continues a moved connection with the input that its previous worker has not run. */

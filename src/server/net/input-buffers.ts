@@ -3,7 +3,7 @@
  * large values leaves a remainder after every read, and without reuse V8 would accumulate 64 MB of such buffers before
  * freeing any.
  */
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
 /** The size of the small buffer, which fits the remainder of a typical frame. */

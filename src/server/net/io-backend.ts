@@ -37,12 +37,12 @@ export function createTransport(
   warn: (text: string) => void,
 ): Transport {
   if (staticReader === false) fallbacksInUse.add('data-events');
-  const ofNode = new NodeTransport(host, staticReader ? ReadBuffer.get() : null);
+  const nodeTransport = new NodeTransport(host, staticReader ? ReadBuffer.get() : null);
   try {
-    return usesUring ? new UringTransport(host, ofNode) : ofNode;
+    return usesUring ? new UringTransport(host, nodeTransport) : nodeTransport;
   } catch (error) {
     if (!(error instanceof NoUringError)) throw error;
     warn(`A worker serves its clients without io_uring: ${error.message}`);
-    return ofNode;
+    return nodeTransport;
   }
 }

@@ -75,7 +75,7 @@ export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): 
     () =>
       file.mode === 0 && file.group === ''
         ? server.listen({ path: file.path, exclusive: true })
-        : listenWithRights(server, file),
+        : listenWithPermissions(server, file),
     warn,
   );
   return server;
@@ -85,7 +85,7 @@ export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): 
  * Binds the Unix socket, sets the file's group and mode, and only then listens. Otherwise an unauthorized client could
  * connect in between and stay connected.
  */
-function listenWithRights(server: net.Server, { path, mode, group }: SocketFile): void {
+function listenWithPermissions(server: net.Server, { path, mode, group }: SocketFile): void {
   listenInTwoSteps(server, path, () => {
     if (group !== '') chownSync(path, -1, groupNumber(group));
     if (mode !== 0) chmodSync(path, mode);

@@ -20,7 +20,7 @@
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor handed over to a socket.
  */
 
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { withErrors } from '../../engine/dispatch/replies/written-replies.ts';
@@ -171,7 +171,7 @@ export class Outbox {
     this.batch = deps.batch;
     this.journals = deps.journals;
     this.durability = deps.durability;
-    this.commitWait = new JournalWait(deps.journals, (shard) => this.isRuled || this.durability.isAlways(shard));
+    this.commitWait = new JournalWait(deps.journals, (shard) => this.hasAlwaysRules || this.durability.isAlways(shard));
     this.drainNeeded = new Uint8Array(deps.journals.length);
     this.drainTo = new Float64Array(deps.journals.length);
   }
@@ -320,7 +320,7 @@ export class Outbox {
   /** Drains the journals that staged outputs depend on, then sends or holds the outputs. */
   readonly flush = (): void => {
     this.scheduled = false;
-    if (this.waitingStaged && !this.isRuled && !this.deps.pacing.leavesSync()) {
+    if (this.waitingStaged && !this.hasAlwaysRules && !this.deps.pacing.delegatesSync()) {
       if (this.deps.pacing.gathersMore(this.stagedCount + this.firstCount, this.commitWait.quietMs))
         return this.scheduleFlush();
       this.durability.syncHere();
@@ -355,7 +355,7 @@ export class Outbox {
     if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) return false;
     one.end = start;
     sink.owedBytes -= end - start;
-    if (!hasRoomForBuffers(end - start)) sink.close();
+    if (!canAllocateBuffers(end - start)) sink.close();
     if (!sink.closed) sink.send(Buffer.from(this.reply.buf.subarray(start, end)), 0, end - start);
     return true;
   }
@@ -442,7 +442,7 @@ export class Outbox {
   }
 
   /** True if durability rules require `always` for some keys, even in shards with another policy. */
-  private get isRuled(): boolean {
+  private get hasAlwaysRules(): boolean {
     return this.deps.ctx.rules?.hasAlways === true;
   }
 
@@ -451,13 +451,13 @@ export class Outbox {
   private hold({ sink, start, end, positions, wrote, writtenFrom, writtenTo, ledgerEntries }: Staged): void {
     // If there is no memory for the copy, close the connection. The commands have already run, so an error reply would
     // be wrong.
-    if (!hasRoomForBuffers(end - start)) return sink.close();
+    if (!canAllocateBuffers(end - start)) return sink.close();
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
     const written = this.batch.written.between(writtenFrom, writtenTo);
     sink.heldOutputs.push({ bytes, positions, wrote, start, written, ledgerEntries });
     sink.owedBytes += end - start;
     this.holders.add(sink);
-    this.durability.awaitDurable(this.isRuled ? positions : NO_POSITIONS);
+    this.durability.awaitDurable(this.hasAlwaysRules ? positions : NO_POSITIONS);
     // Check again, because the positions may have advanced before the registration (rule "register, then check again").
     if (this.commitWait.areMet(positions) || this.durability.diskBroken()) this.scheduleRelease();
     else if (this.commitWait.areLost(positions)) this.scheduleRelease();
@@ -474,13 +474,13 @@ export class Outbox {
     this.releaseScheduled = false;
     if (this.holders.size === 0) return;
     this.releaseDurable();
-    if (this.holders.size > 0 && !this.isRuled && !this.deps.pacing.hasReaders) {
+    if (this.holders.size > 0 && !this.hasAlwaysRules && !this.deps.pacing.hasReaders) {
       this.deps.transport.flush();
       this.durability.syncHere();
       this.releaseDurable();
     }
     if (this.holders.size === 0) return;
-    const positions = this.isRuled
+    const positions = this.hasAlwaysRules
       ? [...this.holders].flatMap(({ heldOutputs }) => heldOutputs[0].positions)
       : NO_POSITIONS;
     this.durability.awaitDurable(positions);

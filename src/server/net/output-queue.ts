@@ -12,7 +12,7 @@ const CHUNK_BYTES = 64 * 1024;
  */
 export class OutputQueue {
   bytes = 0;
-  private readonly pieces: Buffer[] = [];
+  private readonly segments: Buffer[] = [];
   /** The chunk being filled. Its bytes chunk[chunkStart, chunkEnd) follow those in `segments`. */
   private chunk: Buffer | null = null;
   private chunkStart = 0;
@@ -23,12 +23,12 @@ export class OutputQueue {
     const length = end - start;
     this.bytes += length;
     if (length > CHUNK_BYTES) {
-      this.closePiece();
-      this.pieces.push(buf.subarray(start, end));
+      this.closeSegment();
+      this.segments.push(buf.subarray(start, end));
       return false;
     }
     if (this.chunk === null || this.chunkEnd + length > this.chunk.length) {
-      this.closePiece();
+      this.closeSegment();
       // Size each chunk in proportion to the queue, because most queues stay short.
       this.chunk = Buffer.allocUnsafe(Math.min(2 * this.bytes, CHUNK_BYTES));
       this.chunkStart = this.chunkEnd = 0;
@@ -37,31 +37,31 @@ export class OutputQueue {
     return true;
   }
 
-  private closePiece(): void {
-    if (this.chunkStart < this.chunkEnd) this.pieces.push(this.chunk!.subarray(this.chunkStart, this.chunkEnd));
+  private closeSegment(): void {
+    if (this.chunkStart < this.chunkEnd) this.segments.push(this.chunk!.subarray(this.chunkStart, this.chunkEnd));
     this.chunkStart = this.chunkEnd;
   }
 
   /** Removes and returns the first bytes, at most `maxBytes`. The queue must not be empty. */
   take(maxBytes: number): Buffer {
-    this.closePiece();
-    const taken = this.takePieces(maxBytes);
+    this.closeSegment();
+    const taken = this.takeSegments(maxBytes);
     this.bytes -= taken.length;
     if (this.bytes === 0) this.chunk = null;
     return taken;
   }
 
-  private takePieces(maxBytes: number): Buffer {
-    const { pieces } = this;
-    const [first] = pieces;
+  private takeSegments(maxBytes: number): Buffer {
+    const { segments } = this;
+    const [first] = segments;
     if (first.length > maxBytes) {
-      pieces[0] = first.subarray(maxBytes);
+      segments[0] = first.subarray(maxBytes);
       return first.subarray(0, maxBytes);
     }
     let count = 0;
-    for (let bytes = 0; count < pieces.length && bytes + pieces[count].length <= maxBytes; count++)
-      bytes += pieces[count].length;
-    const taken = pieces.splice(0, count);
+    for (let bytes = 0; count < segments.length && bytes + segments[count].length <= maxBytes; count++)
+      bytes += segments[count].length;
+    const taken = segments.splice(0, count);
     return count === 1 ? first : Buffer.concat(taken);
   }
 }

@@ -3,7 +3,7 @@
  * buffer, or as a range of a buffer shared by several connections.
  */
 
-import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
@@ -71,9 +71,9 @@ export class PendingPushes {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
     if (shards.size > 0) batch.replies?.addPushes(reply.pos, reply.pos + bytes);
-    if (this.hasGap) reply.cut(bytes);
-    else if (shared !== null) reply.rawOrCut(shared.buf, sharedStart, sharedStart + bytes);
-    else reply.rawOrCut(own!, 0, bytes);
+    if (this.hasGap) reply.truncate(bytes);
+    else if (shared !== null) reply.rawOrTruncate(shared.buf, sharedStart, sharedStart + bytes);
+    else reply.rawOrTruncate(own!, 0, bytes);
     this.clear();
     if (shards.has(ALL_SHARDS)) for (let i = 0; i < batch.touched.length; i++) shards.add(i);
     for (const shard of shards) if (shard >= 0) batch.touch(shard);

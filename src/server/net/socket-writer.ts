@@ -7,7 +7,7 @@
  */
 import type { Socket } from 'node:net';
 import {
-  learnFrom,
+  detectWriteApi,
   type WriteHandle,
   type WriteRequest,
   writeDirectly,
@@ -116,12 +116,12 @@ export class SocketWriter {
       socket.destroy();
       return true;
     }
-    this.follow(outcome, bytes);
+    this.trackWrite(outcome, bytes);
     return false;
   }
 
   /** Tracks an asynchronous write: counts its bytes as pending, and keeps them referenced until it completes. */
-  private follow(request: WriteRequest, bytes: Buffer): void {
+  private trackWrite(request: WriteRequest, bytes: Buffer): void {
     this.pendingBytes += bytes.length;
     this.unfinishedWrites++;
     request.buffer = bytes;
@@ -135,7 +135,7 @@ export class SocketWriter {
 
   protected writeStream(buf: Buffer, start: number, end: number): boolean {
     const { handle, socket } = this;
-    if (writeDirectly === null && handle !== null) learnFrom(handle);
+    if (writeDirectly === null && handle !== null) detectWriteApi(handle);
     const bytes = buf.subarray(start, end);
     let counted = false;
     socket.write(bytes, () => {

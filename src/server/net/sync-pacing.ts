@@ -17,7 +17,7 @@ const GATHER_TURNS = 2;
  * After a commit with at least this many outputs, the next commit waits for those clients to write again, for at most
  * MAX_WAIT_MS.
  */
-const CROWD = 4;
+const MIN_GROUP_OUTPUTS = 4;
 const MAX_WAIT_MS = 1;
 /**
  * After a client has read data, this many syncs are delegated to the journal thread, because the reader's next command
@@ -48,7 +48,7 @@ export class SyncPacing {
   private firstMs = Number.NaN;
   private latestMs = Number.NaN;
   private lastReader: object | null = null;
-  private syncsToLeave = 0;
+  private syncsToDelegate = 0;
 
   constructor(deps: SyncPacingDeps) {
     this.deps = deps;
@@ -56,13 +56,13 @@ export class SyncPacing {
 
   /** True if a sync on this thread would delay clients whose replies need none. */
   get hasReaders(): boolean {
-    return this.syncsToLeave > 0;
+    return this.syncsToDelegate > 0;
   }
 
   /** Records that the client has read only durable data, so that its reply needs no sync. */
   markReader(client: object): void {
     this.lastReader = client;
-    this.syncsToLeave = SYNCS_AFTER_READ;
+    this.syncsToDelegate = SYNCS_AFTER_READ;
   }
 
   /**
@@ -70,16 +70,16 @@ export class SyncPacing {
    * a single client that alternates reads and writes gains nothing from the journal thread.
    */
   recordWaiter(client: object): void {
-    if (client === this.lastReader) this.syncsToLeave = 0;
+    if (client === this.lastReader) this.syncsToDelegate = 0;
   }
 
   /**
    * Returns true if the pending sync should be delegated to the journal thread. Each call counts as one sync towards
    * SYNCS_AFTER_READ.
    */
-  leavesSync(): boolean {
-    if (this.syncsToLeave === 0) return false;
-    this.syncsToLeave--;
+  delegatesSync(): boolean {
+    if (this.syncsToDelegate === 0) return false;
+    this.syncsToDelegate--;
     this.gathered = this.turns = 0;
     return true;
   }
@@ -111,7 +111,7 @@ export class SyncPacing {
    * can grow.
    */
   private expectsMore(outputs: number, quietMs: number): boolean {
-    if (this.lastOutputs < CROWD || outputs >= 2 * this.lastOutputs) return false;
+    if (this.lastOutputs < MIN_GROUP_OUTPUTS || outputs >= 2 * this.lastOutputs) return false;
     const nowMs = this.deps.uptimeMs();
     if (this.turns === 0) this.firstMs = nowMs;
     if (outputs > this.gathered) this.latestMs = nowMs;

@@ -93,8 +93,8 @@ export class TcpListeners {
    * Opens and closes sockets to match the settings. If a socket cannot be opened, restores the previous settings and
    * sockets. Returns null, or the failure.
    */
-  follow(): Promise<ListenFailure | null> {
-    const result = this.last.then(() => this.followNow());
+  applySettings(): Promise<ListenFailure | null> {
+    const result = this.last.then(() => this.applySettingsNow());
     this.last = result;
     return result;
   }
@@ -103,7 +103,7 @@ export class TcpListeners {
    * Publishes the topology after shards have changed owners. Unlike `applySettings`, it does not apply changed
    * settings, because a failure to do so must be reported to the CONFIG SET that changed them.
    */
-  followOwners(): Promise<unknown> {
+  publishOwners(): Promise<unknown> {
     return (this.last = this.last.then(() => this.publishNodes()));
   }
 
@@ -130,7 +130,7 @@ export class TcpListeners {
     for (const { servers } of this.open) for (const server of servers) server.close();
   }
 
-  private async followNow(): Promise<ListenFailure | null> {
+  private async applySettingsNow(): Promise<ListenFailure | null> {
     const { settings } = this.deps;
     const before = this.open.map(({ endpoint }) => endpoint);
     const wanted = this.kinds.map(({ setting, bindSetting }) => ({
@@ -139,7 +139,7 @@ export class TcpListeners {
     }));
     const failure = await this.move(wanted);
     if (failure === null) {
-      await this.followWorkers();
+      await this.openWorkerPorts();
       return null;
     }
     const old = new Map<SettingName, SettingValue>();
@@ -154,7 +154,7 @@ export class TcpListeners {
   }
 
   /** Opens the ports of new workers, then publishes the topology. */
-  private async followWorkers(): Promise<void> {
+  private async openWorkerPorts(): Promise<void> {
     const { ports } = this;
     if (ports === null) return;
     while (this.nodes < ports.wanted && (await this.openNode(this.nodes))) this.nodes++;

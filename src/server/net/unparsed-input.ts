@@ -7,7 +7,7 @@
  * Invariant: buffering n bytes that arrive in chunks copies O(n) bytes in total, however much is consumed in between.
  */
 
-import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
@@ -73,7 +73,7 @@ export class UnparsedInput {
 
   /** True if enough memory is available for the copies needed to transfer the input to another worker. */
   get canMove(): boolean {
-    return hasRoomForBuffers(3 * this.bytes);
+    return canAllocateBuffers(3 * this.bytes);
   }
 
   /** Removes the input, and returns a transferable copy with `later` appended. Check `canMove` first. */

@@ -21,15 +21,14 @@ import {
   readDataSet,
   sweepReplaced,
   sweepShard,
-  TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
-import { completeShards, cutShards, type RecoveredShard, scanOrders, startOf } from '../../storage/files/recovery.ts';
-import { fenceOffRedis } from '../../storage/files/redis-fence.ts';
+import { completeShards, cutShards, type RecoveredShard, scanRequests, startOf } from '../../storage/files/recovery.ts';
+import { writeRedisGuard } from '../../storage/files/redis-guard.ts';
 import {
   findRedisJournal,
   findRedisSnapshot,
-  knowsRedisFiles,
+  areRedisFilesUnchanged,
   type RedisData,
 } from '../../storage/files/redis-files.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
@@ -64,7 +63,7 @@ export function hasNoDirectory(settings: SettingsStore): boolean {
  */
 export interface DataMode {
   /** A DurabilityProvider consumes the journal records. Existing files are only read, and no data set is created. */
-  readonly feedsKeeper?: boolean;
+  readonly hasDurabilityProvider?: boolean;
   /** The durability provider already stores the data, so existing files are not even read. */
   readonly skipsFiles?: boolean;
   /**
@@ -89,7 +88,7 @@ export function claimData(settings: SettingsStore, host: Host, mode: DataMode): 
   const claims = claimsOf(host);
   const { parent, directory } = dataSetLocation(settings);
   // With a durability provider the AOF directory is locked as well, because the Redis guard is written there.
-  const keepsLog = settings.flag('appendonly') || mode.feedsKeeper;
+  const keepsLog = settings.flag('appendonly') || mode.hasDurabilityProvider;
   const inUse = keepsLog ? claims.takePath('journal', directory) : null;
   const name = settings.path('dbfilename');
   if (inUse !== null || name === '' || (!keepsLog && settings.text('save') === '')) return inUse;
@@ -134,12 +133,12 @@ export class DataDirectory {
    * Locks the files and finds the data set. Returns its number of shards, or `requested` if there is no data set. With
    * `isShardCountRequired`, throws DataSetError if the two numbers differ. Also throws if the data set cannot be read.
    */
-  open(requested: number, insists: boolean): number {
+  open(requested: number, isShardCountRequired: boolean): number {
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
     completeReplacement(this.snapshotPath);
-    const { feedsKeeper, skipsFiles } = this.mode;
-    if (skipsFiles || (!feedsKeeper && !this.settings.flag('appendonly'))) return requested;
+    const { hasDurabilityProvider, skipsFiles } = this.mode;
+    if (skipsFiles || (!hasDurabilityProvider && !this.settings.flag('appendonly'))) return requested;
     this.dataSet = readDataSet(this.location);
     if (!this.settings.flag('appendonly')) this.refuseTwoSources();
     this.redis = this.findRedisData();
@@ -150,10 +149,10 @@ export class DataDirectory {
     if (this.dataSet === null) {
       // Creation is deferred to `recover`, because the ports are not open yet. If a port is in use, the failed start
       // must leave no data set, since Redis would then refuse to start in the directory.
-      this.isNew = !feedsKeeper;
+      this.isNew = !hasDurabilityProvider;
       return requested;
     }
-    if (insists && this.dataSet.shards !== requested) {
+    if (isShardCountRequired && this.dataSet.shards !== requested) {
       throw new DataSetError(
         `The data set in ${this.location.directory} has ${this.dataSet.shards} shards, the setting shards says ${requested}. ` +
           'The number of shards is fixed when the data set is created. Remove the setting, or set it to match the data set.',
@@ -191,7 +190,7 @@ export class DataDirectory {
     const { location, settings } = this;
     if (this.dataSet === null)
       return findRedisJournal(location) ?? findRedisSnapshot(location.files, this.snapshotPath);
-    if (knowsRedisFiles(location)) return null;
+    if (areRedisFilesUnchanged(location)) return null;
     if (enumWord('changed-redis-files', settings.number('changed-redis-files')) === 'load')
       return findRedisJournal(location);
     throw new DataSetError(
@@ -215,7 +214,7 @@ export class DataDirectory {
     const sizeOf = (files: readonly { path: string }[]): number =>
       files.reduce((sum, { path }) => sum + (systemFiles.exists(path) ? statSync(path).size : 0), 0);
     if (redis !== null) return sizeOf(redis.files);
-    if (dataSet !== null) return sizeOf(scanOrders(location, dataSet).flatMap(({ files }) => files));
+    if (dataSet !== null) return sizeOf(scanRequests(location, dataSet).flatMap(({ files }) => files));
     return this.mode.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
   }
 
@@ -228,12 +227,12 @@ export class DataDirectory {
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
     completeShards(this.location, this.dataSet, warn);
-    const scans = await scanShards(scanOrders(this.location, this.dataSet), supervisor, access);
+    const scans = await scanShards(scanRequests(this.location, this.dataSet), supervisor, access);
     this.recovered = cutShards(this.location, scans, {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn,
     });
-    if (memory.feedsKeeper) return;
+    if (memory.hasDurabilityProvider) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);
     sweepReplaced(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
@@ -276,7 +275,7 @@ export class DataDirectory {
     memory: JournalMemory,
     snapshots: Snapshots,
   ): Promise<void> {
-    if (this.redis === null || memory.feedsKeeper) return;
+    if (this.redis === null || memory.hasDurabilityProvider) return;
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.location, memory, snapshots, () => {});
@@ -296,10 +295,10 @@ export class DataDirectory {
    * data set already has the guard; a data set of an earlier version and a server with a durability provider do not. A
    * failure is only logged, because a full disk must not prevent the server from serving reads.
    */
-  fence(): void {
-    if (this.dataSet === null && !this.mode.feedsKeeper) return;
+  writeGuard(): void {
+    if (this.dataSet === null && !this.mode.hasDurabilityProvider) return;
     try {
-      fenceOffRedis(this.location);
+      writeRedisGuard(this.location);
     } catch (error) {
       if (!isSystemError(error)) throw error;
       this.log.line('warning', `Failed to write the guard line that prevents Redis from starting in this directory with outdated or no data: ${error.message}`);

@@ -17,7 +17,7 @@ export function lockDataSet(process: Int32Array, work: Work): number {
 }
 
 /** Returns the WORK value of the lock's holder, or 0 if the lock is free. */
-export function workUnderWay(process: Int32Array): number {
+export function dataSetLockHolder(process: Int32Array): number {
   return Atomics.load(process, PROCESS.dataSetTurn);
 }
 

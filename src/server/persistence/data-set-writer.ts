@@ -4,10 +4,10 @@
  */
 import { type ManifestFile, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
 import {
-  beginMaking,
+  beginCreation,
   type DataSet,
   type DataSetLocation,
-  finishMaking,
+  finishCreation,
   type Sharding,
 } from '../../storage/files/data-set.ts';
 import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
@@ -32,7 +32,7 @@ export async function writeDataSet(
 ): Promise<WrittenDataSet | string> {
   const written = await writeBases(location, sharding.shards, snapshots, started);
   if (typeof written === 'string') return written;
-  return { ...finishMaking(location, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
+  return { ...finishCreation(location, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
 }
 
 /**
@@ -46,7 +46,7 @@ export async function writeBases(
   started: () => void,
   hidden: HiddenData | null = null,
 ): Promise<{ bases: ManifestFile[]; keys: number; fileBytes: number } | string> {
-  const directories = beginMaking(location, shards);
+  const directories = beginCreation(location, shards);
   const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   const cut = await snapshots.cut(() => true, hidden);
   if (cut === null) throw new Error('data set: Snapshots.cut returned null although its precondition cannot fail');

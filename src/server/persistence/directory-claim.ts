@@ -17,7 +17,7 @@ import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ClaimRequest } from '../threads/thread-messages.ts';
 
 /** The error message for an operation on the journal files when `isClaimed` is false. */
-export const ELSEWHERE =
+export const AOF_DIRECTORY_CHANGED =
   'the AOF is in another directory: either the dir setting was changed after the AOF was opened, or the directory was removed';
 
 const ANSWER_BYTES = 4096;

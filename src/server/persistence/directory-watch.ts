@@ -26,7 +26,7 @@ export const WATCH_EVERY_MS = 500;
  * Returns a message that says why the data at `path` is lost, or null if it is intact. A system error thrown by
  * `isGone` counts as a loss, because the server must not acknowledge writes to files that it cannot find.
  */
-export function lossOf(path: string, isGone: () => boolean): string | null {
+export function describeDataLoss(path: string, isGone: () => boolean): string | null {
   try {
     return isGone() ? `${path} or its lock was removed or replaced while the server was running` : null;
   } catch (error) {
@@ -65,7 +65,7 @@ export class DirectoryWatch {
 
   check(): void {
     const { access, memory } = this.deps;
-    if (memory.feedsKeeper || (access.stateBits() & STATE.loading) !== 0) return;
+    if (memory.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
     const work = lockDataSet(access.process, WORK.watch);
     // These two operations close and reopen the journal files, so the check is skipped. All other operations run on
     // this thread, and the files are open whenever they yield.
@@ -88,7 +88,7 @@ export class DirectoryWatch {
     // data set.
     const lacksManifest = (): boolean =>
       [directory, `${directory}.making`].every((one) => fileIdentity(join(one, TOP_MANIFEST)) === '');
-    const loss = lossOf(
+    const loss = describeDataLoss(
       directory,
       () =>
         claims.isLost('journal') ||
@@ -116,7 +116,7 @@ export class DirectoryWatch {
       claims.attempt('snapshot', settings.path('dir'), settings.path('dbfilename'));
     this.wantedSnapshot = path;
     if (path !== claims.pathOf('snapshot')) return;
-    const loss = lossOf(path, () => claims.isLost('snapshot'));
+    const loss = describeDataLoss(path, () => claims.isLost('snapshot'));
     if (loss === null) return;
     // The next save locks the file again. If that save succeeds, no data is lost.
     claims.release('snapshot');

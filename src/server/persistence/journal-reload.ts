@@ -19,7 +19,7 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
 import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { type Claims, ELSEWHERE, isClaimed } from './directory-claim.ts';
+import { type Claims, AOF_DIRECTORY_CHANGED, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './loading/load-requests.ts';
@@ -69,7 +69,7 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
     if (inUse !== null) return inUse;
   }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
-  if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
+  if (isOn && !isClaimed(access.process, home)) return AOF_DIRECTORY_CHANGED;
   if (written !== null && written.shards !== memory.shards) return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
     return 'the data set on disk assigns slots to shards differently from this server';

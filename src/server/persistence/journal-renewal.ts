@@ -37,7 +37,7 @@ import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { writeBases } from './data-set-writer.ts';
 import { isClaimed } from './directory-claim.ts';
-import { promisesAlways, wantedPolicies } from './journal-switch.ts';
+import { usesAlwaysPolicy, wantedPolicies } from './journal-switch.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const RETRY_MS = 1000;
@@ -93,7 +93,7 @@ export class JournalRenewal {
     const location = dataSetLocation(settings);
     return (
       settings.flag('appendonly') &&
-      !promisesAlways(access, memory) &&
+      !usesAlwaysPolicy(access, memory) &&
       isClaimed(access.process, location) &&
       !isHalfMoved(location)
     );

@@ -60,7 +60,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
 import { dataSetLocation } from './data-directory.ts';
 import { writeBases } from './data-set-writer.ts';
-import { claimsOf, ELSEWHERE, isClaimed } from './directory-claim.ts';
+import { claimsOf, AOF_DIRECTORY_CHANGED, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
@@ -125,7 +125,7 @@ export async function trackRewrite(
  * Runs BGREWRITEAOF while the journal is disabled. As in Redis, it writes a data set that a start with `appendonly yes`
  * would load.
  */
-export function writeUnused(deps: RewriteDeps, started: () => void): Promise<string | null> {
+export function rewriteWhileDisabled(deps: RewriteDeps, started: () => void): Promise<string | null> {
   const { host, settings, memory, snapshots } = deps;
   return trackRewrite(deps, async () => {
     const location = dataSetLocation(settings);
@@ -162,7 +162,7 @@ class Rewrite {
     this.deps = deps;
     const { settings, access, memory } = deps;
     const location = dataSetLocation(settings);
-    if (!isClaimed(access.process, location)) throw new DataSetError(ELSEWHERE);
+    if (!isClaimed(access.process, location)) throw new DataSetError(AOF_DIRECTORY_CHANGED);
     this.location = location;
     this.waits = new DiskWaits(memory);
     this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));

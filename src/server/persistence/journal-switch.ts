@@ -130,7 +130,7 @@ export function turnJournalOff(access: ShardAccess, memory: JournalMemory): stri
   let closed = false;
   underAllLatches(access, () => {
     closed = close(memory);
-    if (closed || promisesAlways(access, memory)) return;
+    if (closed || usesAlwaysPolicy(access, memory)) return;
     closeUnwritten(memory);
     closed = true;
   });
@@ -150,7 +150,7 @@ function close(memory: JournalMemory): boolean {
 }
 
 /** Returns true if any shard or rule has the policy `always`. */
-export function promisesAlways(access: ShardAccess, memory: JournalMemory): boolean {
+export function usesAlwaysPolicy(access: ShardAccess, memory: JournalMemory): boolean {
   const control = new JournalControl(memory);
   for (let shard = 0; shard < memory.shards; shard++) if (control.policy(shard) === POLICY.always) return true;
   return new DurabilityRules(rulesText(access.process, DURABILITY_RULES)).hasAlways;

@@ -40,7 +40,7 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
       return;
     }
     setRulesText(access.process, DURABILITY_RULES, text);
-    new JournalControl(memory).setRulesPromise(after.promises);
+    new JournalControl(memory).setRulesRequireSync(after.hasSyncingRule);
   });
   return errorText;
 }
@@ -50,7 +50,7 @@ function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules
   if (!before.hasNone && !after.hasNone) return true;
   // With a durability provider the rules are set only once, before the regions are loaded, so there is nothing to
   // journal.
-  if (memory.feedsKeeper) return true;
+  if (memory.hasDurabilityProvider) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
   const files = new DiskWaits(memory).measuredFiles('admin');

@@ -4,7 +4,7 @@
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { SaveHow } from '../../engine/api/session/acceptor-requests.ts';
+import type { SaveMode } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemFiles } from '../../env/files.ts';
@@ -16,7 +16,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
+import { baseBytes, rewriteJournals, trackRewrite, rewriteWhileDisabled } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
@@ -39,7 +39,7 @@ export interface SavingDeps {
    * Returns the durability provider, if there is one. A rewrite then compacts the provider's log instead of the
    * journals.
    */
-  dataKeeper: () => { compact(): Promise<string | null> } | undefined;
+  durabilityProvider: () => { compact(): Promise<string | null> } | undefined;
 }
 
 /** Starts snapshots and journal rewrites on the acceptor, one at a time, for commands and from its periodic `tick`. */
@@ -58,7 +58,7 @@ export class Saving {
    * Runs SAVE, BGSAVE or BGREWRITEAOF, and passes the RESP reply to `answer`: for SAVE when it has finished, for the
    * other two when they have started.
    */
-  async save(how: SaveHow, answer: (reply: string) => void): Promise<void> {
+  async save(how: SaveMode, answer: (reply: string) => void): Promise<void> {
     const { access, snapshots } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
     // Rejected because the shutdown procedure takes the final snapshot itself.
@@ -99,18 +99,18 @@ export class Saving {
    */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
     const { saves, snapshots, access } = this.deps;
-    const keeper = this.deps.dataKeeper();
+    const provider = this.deps.durabilityProvider();
     if (saves[SAVE.rewriteBegunMs] !== 0)
       return answer?.('-ERR Background append only file rewriting already in progress\r\n');
-    if (snapshots.running || (keeper === undefined && lockDataSet(access.process, WORK.rewrite) !== 0)) {
+    if (snapshots.running || (provider === undefined && lockDataSet(access.process, WORK.rewrite) !== 0)) {
       saves[SAVE.rewriteScheduled] = 1;
       return answer?.('+Background append only file rewriting scheduled\r\n');
     }
     saves[SAVE.rewriteScheduled] = 0;
-    if (keeper !== undefined) {
+    if (provider !== undefined) {
       await trackRewrite(this.deps, () => {
         answer?.(REWRITE_STARTED);
-        return keeper.compact();
+        return provider.compact();
       });
       return;
     }
@@ -125,7 +125,7 @@ export class Saving {
     const { host, saves, snapshots, log, journal: memory, settings, access } = this.deps;
     const location = dataSetLocation(settings);
     let begun = false;
-    const write = this.isJournalOn() ? rewriteJournals : writeUnused;
+    const write = this.isJournalOn() ? rewriteJournals : rewriteWhileDisabled;
     const errorText = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
       begun = true;
       answer?.(REWRITE_STARTED);
@@ -147,7 +147,7 @@ export class Saving {
   private isRewriteDue(): boolean {
     const { host, settings, saves, journal } = this.deps;
     const percentage = settings.number('auto-aof-rewrite-percentage');
-    if (journal.feedsKeeper) return false;
+    if (journal.hasDurabilityProvider) return false;
     if (percentage === 0 || !this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return false;
     const base = saves[SAVE.baseBytes];
     let bytes = base;

@@ -8,7 +8,7 @@
  */
 
 import { crc32 } from 'node:zlib';
-import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
+import { PoolMaintainer } from '../../../native-free-shm/memory/pool-maintainer.ts';
 import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
@@ -94,7 +94,7 @@ export interface SnapshotDeps {
    * Returns true if there is a durability provider. The RDB file is then only a copy, so a failed save does not block
    * writes.
    */
-  hasDataKeeper: () => boolean;
+  hasDurabilityProvider: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
   aux: () => [string, string][];
@@ -232,7 +232,7 @@ export class Snapshots {
   private async recordOutcome(failed: boolean): Promise<void> {
     const { saves, access } = this.deps;
     saves[SAVE.failed] = failed ? 1 : 0;
-    if (this.deps.hasDataKeeper()) return;
+    if (this.deps.hasDurabilityProvider()) return;
     if (((access.stateBits() & STATE.saveFailed) !== 0) === failed) return;
     await underAllLatchesSoon(access, () => access.setState(STATE.saveFailed, failed));
   }
@@ -286,7 +286,7 @@ export class Snapshots {
   /** Prefaults memory for copy-on-write data, so that commands do not stall on page faults during the snapshot. */
   private async prefaultStores(): Promise<void> {
     for (const pool of this.deps.access.pools) {
-      const keeper = new PoolKeeper(pool, () => null);
+      const keeper = new PoolMaintainer(pool, () => null);
       for (keeper.prepare(PREFAULTED_BYTES); keeper.hasWork; await nextIteration()) keeper.step();
     }
   }

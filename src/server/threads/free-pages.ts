@@ -3,7 +3,7 @@
  * to the OS.
  */
 import { PAGE_BYTES } from '../../../native-free-shm/memory/arena-layout.ts';
-import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
+import { PoolMaintainer } from '../../../native-free-shm/memory/pool-maintainer.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
 import { wantsHugePages } from '../../env/huge-pages.ts';
@@ -21,7 +21,7 @@ const TRIM_AFTER_BYTES = 128 * 2 ** 20;
 
 /** Runs the maintenance of all page pools, one step per event loop iteration. */
 export class FreePages {
-  private readonly keepers: readonly PoolKeeper[];
+  private readonly maintainers: readonly PoolMaintainer[];
   private readonly access: ShardAccess;
   private readonly settings: SettingsStore;
   private readonly host: Host;
@@ -32,7 +32,7 @@ export class FreePages {
   private hasAskedForHugePages = false;
 
   constructor(access: ShardAccess, settings: SettingsStore, host: Host) {
-    this.keepers = access.pools.map((pool) => new PoolKeeper(pool, pageDiscarder));
+    this.maintainers = access.pools.map((pool) => new PoolMaintainer(pool, pageDiscarder));
     this.access = access;
     this.settings = settings;
     this.host = host;
@@ -51,7 +51,7 @@ export class FreePages {
     // Prefault only on sustained growth: a single huge value and its journal record do not predict further allocations.
     const goesOn = this.ticksOfGrowth > 1 || this.access.snapshotMemory.usedBytes() >= MIN_HUGE_BYTES;
     const maxGrowthBytes = mayPrefault && goesOn ? (this.settings.number('maxmemory') || Infinity) - dataBytes : 0;
-    for (const keeper of this.keepers) keeper.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
+    for (const maintainer of this.maintainers) maintainer.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
     this.schedule();
   }
 
@@ -91,14 +91,14 @@ export class FreePages {
   }
 
   private schedule(): void {
-    if (this.isScheduled || !this.keepers.some((keeper) => keeper.hasWork)) return;
+    if (this.isScheduled || !this.maintainers.some((maintainer) => maintainer.hasWork)) return;
     this.isScheduled = true;
     this.host.soon(this.step);
   }
 
   private readonly step = (): void => {
     this.isScheduled = false;
-    this.returnedBytes += this.keepers.find((keeper) => keeper.hasWork)?.step() ?? 0;
+    this.returnedBytes += this.maintainers.find((maintainer) => maintainer.hasWork)?.step() ?? 0;
     this.schedule();
     if (this.isScheduled) return;
     if (this.returnedBytes >= TRIM_AFTER_BYTES) this.host.trimMemory();

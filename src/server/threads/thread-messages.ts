@@ -5,7 +5,7 @@ import type { PortKind } from '../../config/listeners.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import type { AclLogMemory } from '../../engine/acl/acl-log.ts';
 import type { UsersMemory } from '../../engine/acl/users.ts';
-import type { AcceptorRequest, Asker, CoreRequest } from '../../engine/api/session/acceptor-requests.ts';
+import type { AcceptorRequest, Requester, CoreRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import type { ScriptStoreMemory } from '../../engine/scripting/script-store.ts';
 import type { ClientRecordsMemory } from '../../engine/stats/client-records.ts';
@@ -38,7 +38,7 @@ export interface FeatureMessagesFromWorker {}
 export type ToWorker = CoreToWorker | FeatureMessagesToWorker[keyof FeatureMessagesToWorker];
 export type FromWorker =
   | CoreFromWorker
-  | (AcceptorRequest & Asker)
+  | (AcceptorRequest & Requester)
   | FeatureMessagesFromWorker[keyof FeatureMessagesFromWorker];
 
 /** The first message to every worker. */
@@ -95,9 +95,9 @@ export interface ThreadStart {
 export type Rings = (SharedArrayBuffer | null)[][];
 
 /** How accepted sockets are passed to a worker. See net/passage/socket-passage.ts. */
-export type SocketWay = 'transfer' | 'descriptor' | 'relay';
+export type SocketPassingMode = 'transfer' | 'descriptor' | 'relay';
 export interface SocketSource {
-  way: SocketWay;
+  mode: SocketPassingMode;
   /** The local address at which the worker receives sockets. Unused in `transfer` mode. */
   path: string;
 }
@@ -158,7 +158,7 @@ export type CoreFromWorker =
   | { kind: 'load-failed'; message: string }
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
-  | (CoreRequest & Asker)
+  | (CoreRequest & Requester)
   | ClaimRequest
   | { kind: 'quiet' }
   | RoutingFromWorker

@@ -63,10 +63,10 @@ export class BufferCollector {
    * requests before the new one is filled.
    */
   recordRequest(bytes: number): void {
-    if (bytes >= MIN_GARBAGE_BYTES) this.deps.host.soon(() => this.makeRoom());
+    if (bytes >= MIN_GARBAGE_BYTES) this.deps.host.soon(() => this.collectIfWorthwhile());
   }
 
-  private makeRoom(): void {
+  private collectIfWorthwhile(): void {
     const { host, dropReferences } = this.deps;
     if (!this.hasGarbage(host.bufferBytes())) return;
     dropReferences();

@@ -20,7 +20,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
+import { lockDataSet, unlockDataSet, WORK, dataSetLockHolder } from '../persistence/data-set-lock.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
@@ -156,7 +156,7 @@ function switchJournal(targets: SettingsTargets): string | null {
   const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
   if (!THREADS_SHARE_FILES && !isDone()) return NO_JOURNAL;
   if (hasNoDirectory(settings) && !isDone()) return NEEDS_DIRECTORY;
-  const work = workUnderWay(access.process);
+  const work = dataSetLockHolder(access.process);
   if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
   const busy = waitForDataSet(access.process, saves);
   if (busy !== null) return busy;

@@ -185,7 +185,7 @@ export class WorkerControl implements ServerControl {
   die(error: unknown): never {
     const text = shownText(this.settings, stackOf(error));
     this.report(text);
-    this.host.complain(`worker ${this.start.worker} failed, terminating the process: ${text}`);
+    this.host.printError(`worker ${this.start.worker} failed, terminating the process: ${text}`);
     this.host.exit(1, text);
   }
 }

@@ -17,11 +17,11 @@ export class WorkerDurability implements Durability {
   readonly waits: DiskWaits;
   private readonly groupCommit: GroupCommit;
   private readonly thread: number;
-  private readonly feedsKeeper: boolean;
+  private readonly hasDurabilityProvider: boolean;
 
   constructor(memory: JournalMemory, access: ShardAccess, thread: number) {
     this.thread = thread;
-    this.feedsKeeper = memory.feedsKeeper;
+    this.hasDurabilityProvider = memory.hasDurabilityProvider;
     this.control = new JournalControl(memory);
     this.groupCommit = new GroupCommit({
       memory,
@@ -56,7 +56,7 @@ export class WorkerDurability implements Durability {
 
   private awaitGroupCommit(positions: readonly number[], cause: 'always' | 'strict' | 'backlog'): void {
     // With a durability provider, only register: the provider was already woken when the journals were drained.
-    if (this.feedsKeeper) return this.control.register(this.thread);
+    if (this.hasDurabilityProvider) return this.control.register(this.thread);
     // Start timing the disk wait, which the group commit that wakes this thread ends. Skip that if journaling is off,
     // because no group commit may ever run.
     if (this.journals[0].enabled) this.waits.begin(cause);
@@ -68,7 +68,7 @@ export class WorkerDurability implements Durability {
   }
 
   syncHere(): void {
-    if (!this.feedsKeeper) this.groupCommit.runIfFast();
+    if (!this.hasDurabilityProvider) this.groupCommit.runIfFast();
   }
 
   /**

@@ -20,7 +20,7 @@ export interface Maintenance {
    * Schedules maintenance in one millisecond, and wakes the worker afterwards. Used for commands that wait for
    * maintenance to set a shard's time back to the clock.
    */
-  hurry(): void;
+  runSoon(): void;
   /** Returns the interval in idle mode, chosen so that keys expire as punctually as under load. */
   idleMs(): number;
 }
@@ -57,7 +57,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       return more;
     });
     durability.drainAll();
-    if (!hasMore && shards.isKeptOut) hurry();
+    if (!hasMore && shards.hasClosedLatch) runSoon();
     if (!hasMore || scheduled) return;
     scheduled = true;
     host.soon(() => {
@@ -66,12 +66,12 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       run();
     });
   };
-  let isHurried = false;
-  const hurry = (): void => {
-    if (isHurried) return;
-    isHurried = true;
+  let isRunSoonScheduled = false;
+  const runSoon = (): void => {
+    if (isRunSoonScheduled) return;
+    isRunSoonScheduled = true;
     host.after(1, () => {
-      isHurried = false;
+      isRunSoonScheduled = false;
       worker.readClock();
       run();
       worker.doorbell.ring();
@@ -81,7 +81,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     const everyMs = 1000 / worker.settings.number('hz');
     return Math.max(Math.min(shards.nextExpiry() - host.clock.wallMs(), IDLE_INTERVAL_MS), everyMs);
   };
-  return { run, hurry, idleMs };
+  return { run, runSoon, idleMs };
 }
 
 /** Returns the task that defragments the worker's own shards. */

@@ -193,7 +193,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       }),
       awaitJournal: (positions) =>
         positions ? durability.awaitDurable(positions) : durability.awaitCatchUp(monotonicMs()),
-      awaitShardTime: () => this.maintenance.hurry(),
+      awaitShardTime: () => this.maintenance.runSoon(),
       fail: (error) => control.die(error),
       hidesUserData: () => hidesUserData(settings),
       recordEviction: (ms) => this.latency.record('eviction-cycle', ms),
@@ -382,7 +382,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.clients.forget(session);
   }
 
-  sendAway(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void {
+  transferConnection(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void {
     const client = this.clients.pack(session, socket, input);
     this.control.send({ kind: 'client-leaves', from: this.start.worker, to, client }, [client.handle]);
   }

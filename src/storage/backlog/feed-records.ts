@@ -1,6 +1,6 @@
 /** Parses a range of the replication stream into records, and tracks the state that SELECT, MULTI and EXEC set. */
 
-import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { Args } from '../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
 import type { StreamLog } from './stream-log.ts';

@@ -4,7 +4,7 @@
  * Invariant: any thread can end the link by calling `reset`, which sets the state `none`. Only `begin` leaves that
  * state, so the old connection cannot undo the reset.
  */
-import { LinkNews } from './link-news.ts';
+import { LinkNotifier } from './link-notifier.ts';
 import { LINK, LINK_STATE_BYTES } from './replication-memory.ts';
 
 /** The index of the Int32 word after the state word. */
@@ -35,14 +35,14 @@ export interface LinkStats {
 
 /** One thread's view of the state and statistics of the link to the master. */
 export class LinkState {
-  readonly news: LinkNews;
+  readonly notifier: LinkNotifier;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
 
   constructor(memory: SharedArrayBuffer) {
     this.i32 = new Int32Array(memory);
     this.f64 = new Float64Array(memory);
-    this.news = new LinkNews(memory, LINK_STATE_BYTES);
+    this.notifier = new LinkNotifier(memory, LINK_STATE_BYTES);
   }
 
   /** One of LINK. */

@@ -5,18 +5,18 @@ export interface ReplicaOptions {
   ip: string;
   port: number;
   /** True if the replica accepts a snapshot of unknown length that ends with an EOF marker (`capa eof`). */
-  takesMarkedEnd: boolean;
+  supportsEofMarker: boolean;
   /** True if the replica understands the replication id in +CONTINUE (`capa psync2`). */
-  takesNewId: boolean;
+  supportsPsync2: boolean;
   /**
    * True if the replica is a Skein server (`capa skein`), which can read every dialect and the wrapped records. Other
    * replicas are called *foreign*.
    */
   isSkein: boolean;
   /** True if the replica understands the dialect field appended to +FULLRESYNC and +CONTINUE (`capa dialect`). */
-  takesDialect: boolean;
+  supportsDialect: boolean;
   /** True if the replica also understands the Redis version field after the dialect (`capa origin`). */
-  takesOrigin: boolean;
+  supportsOrigin: boolean;
   /**
    * The dialect inferred from a foreign replica's handshake, or null. Redis before 8.0 sends nothing that identifies
    * it.
@@ -33,11 +33,11 @@ export function defaultReplicaOptions(): ReplicaOptions {
   return {
     ip: '',
     port: 0,
-    takesMarkedEnd: false,
-    takesNewId: false,
+    supportsEofMarker: false,
+    supportsPsync2: false,
     isSkein: false,
-    takesDialect: false,
-    takesOrigin: false,
+    supportsDialect: false,
+    supportsOrigin: false,
     dialect: null,
     isRdbOnly: false,
     content: 'all',

@@ -13,7 +13,7 @@ import { type ChainWords, createChainPool, initChain } from '../../../native-fre
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
-import { LINK_NEWS_BYTES } from './link-news.ts';
+import { LINK_NOTIFIER_BYTES } from './link-notifier.ts';
 import { createMarksMemory } from './stream-marks.ts';
 
 const BLOCK_BYTES = 256 * 1024;
@@ -72,7 +72,7 @@ export function createReplicationMemory(
   const control = sparseBytes(TABLE_BYTE + blocks * 4);
   const memory = {
     control,
-    link: sparseBytes(LINK_STATE_BYTES + LINK_NEWS_BYTES),
+    link: sparseBytes(LINK_STATE_BYTES + LINK_NOTIFIER_BYTES),
     applyError: sparseBytes(APPLY_ERROR_BYTES),
     pool: pool ?? createChainPool({ blockBytes: BLOCK_BYTES, blocks }, 1),
     marks: createMarksMemory(bytes),

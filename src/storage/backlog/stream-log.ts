@@ -17,7 +17,7 @@ import { frameOf } from '../../resp/request-frame.ts';
 import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from '../keyspace/rdb/dialects.ts';
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
-import { OwedBytes } from './owed-bytes.ts';
+import { PendingMasterCommand } from './pending-master-command.ts';
 import { REPLICA_STATE, type ReplicaRef, ReplicaTable } from './replica-table.ts';
 import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
@@ -58,7 +58,7 @@ export class StreamLog extends ChainAppender {
   private era = 0;
   /** The setting repl-lag-limit. With 0, writes never wait. */
   lagLimitBytes = 0;
-  readonly owed = new OwedBytes();
+  readonly pendingCommand = new PendingMasterCommand();
   readonly link: LinkState;
   readonly applyError: ApplyError;
 
@@ -235,15 +235,15 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Appends the master's pending command (`pendingCommand`) to the stream, unless there is none or it failed. */
-  putOwed(): void {
-    const { buf, start, end, client } = this.owed;
+  appendPendingCommand(): void {
+    const { buf, start, end, client } = this.pendingCommand;
     if (buf === null) return;
-    this.owed.clear();
-    if (!client.hasFailed) this.passOn(buf, start, end, client.db);
+    this.pendingCommand.clear();
+    if (!client.hasFailed) this.appendFromMaster(buf, start, end, client.db);
   }
 
   /** Appends complete commands received from the master. `db` is the database selected after the last of them. */
-  passOn(buf: Buffer, start: number, end: number, db: number): void {
+  appendFromMaster(buf: Buffer, start: number, end: number, db: number): void {
     this.begin();
     // The server may have been promoted in the meantime, because a command such as PING holds no latches.
     if (this.follows) {
@@ -475,7 +475,7 @@ export class StreamLog extends ChainAppender {
    * Registers a client that waits for replicas to acknowledge `offset`, and appends REPLCONF GETACK unless the stream
    * already contains one after that offset.
    */
-  askFor(offset: number): void {
+  requestAck(offset: number): void {
     const { f64, awaited, asked } = this.words;
     const isAsked = this.locked(() => {
       f64[awaited] = Math.max(f64[awaited], offset);
@@ -488,7 +488,7 @@ export class StreamLog extends ChainAppender {
    * Appends REPLCONF GETACK, unless the stream already ends with one. Returns the offset that a fully caught-up replica
    * will acknowledge in response.
    */
-  askForAll(): number {
+  requestFinalAck(): number {
     const { f64, head, asked } = this.words;
     const end = this.locked(() => (f64[asked] === f64[head] ? f64[head] : 0));
     return end > 0 ? end - GETACK.length : this.appendSignal(GETACK);
@@ -533,7 +533,7 @@ export class StreamLog extends ChainAppender {
    * Sets a new replication id and clears the second id, so that no replica can do a partial resync (DEBUG
    * CHANGE-REPL-ID).
    */
-  forgetIds(id: string): void {
+  resetReplicationIds(id: string): void {
     this.locked(() => {
       this.words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
       this.words.f64[this.words.secondOffset] = -1;

@@ -9,7 +9,7 @@ import { type Files, readWhole } from '../../env/files.ts';
 import { DamageError } from './damage.ts';
 
 /** The prefix of the guard line, which prevents Redis from starting in the directory (redis-guard.ts). */
-export const FENCE_MARK = 'SKEIN:';
+export const GUARD_PREFIX = 'SKEIN:';
 
 export interface ShardManifest {
   base: ManifestFile | null;
@@ -75,7 +75,7 @@ export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   if (content.length === 0) throw new Error('Found an empty AOF manifest');
   if (lines.pop() !== '') throw new Error('its last line does not end with a newline: Invalid AOF manifest file format');
   lines.forEach((line, index) => {
-    if (line.startsWith('#') || (ofRedis && index === 0 && line.startsWith(FENCE_MARK))) return;
+    if (line.startsWith('#') || (ofRedis && index === 0 && line.startsWith(GUARD_PREFIX))) return;
     const errorText =
       line.length > MAX_LINE_LENGTH ? 'The AOF manifest file contains too long line' : addLine(manifest, line);
     if (errorText !== '') throw new Error(`line ${index + 1}: ${errorText}`);

@@ -30,7 +30,7 @@ import {
 import { DamageError } from './damage.ts';
 import { directoryRightsOf, fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
 import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
-import { fenceOffRedis } from './redis-fence.ts';
+import { writeRedisGuard } from './redis-guard.ts';
 import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
 import type { ShardFile } from './scan.ts';
 
@@ -72,8 +72,8 @@ const RANGES_FORMAT = 1;
  * Prefixes of the directories to which a replaced data set is moved: the first if it is kept as a backup, the second if
  * it is to be removed.
  */
-const ASIDE = 'skein-old-';
-const GOING = 'skein-gone-';
+const BACKUP_PREFIX = 'skein-old-';
+const DISCARDED_PREFIX = 'skein-gone-';
 
 /** Returns the path of a shard's directory. */
 export function shardDirectory(location: DataSetLocation, shard: number): string {
@@ -111,7 +111,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
  */
 export function readDataSet(location: DataSetLocation): DataSet | null {
   const path = `${location.directory}/${TOP_MANIFEST}`;
-  adoptFinished(location);
+  completeInterruptedMove(location);
   return location.files.exists(path) ? parseTopManifest(path, readWhole(location.files, path)) : null;
 }
 
@@ -140,7 +140,7 @@ export function replaceDataSet(
 ): DataSet {
   const { shards } = sharding;
   try {
-    beginMaking(location, shards);
+    beginCreation(location, shards);
     const bases = source === null ? [] : writeBases(location, shards, source);
     return finishReplacing(location, sharding, bases, starts);
   } catch (error) {
@@ -156,7 +156,7 @@ export function finishReplacing(
   bases: readonly ManifestFile[],
   starts: readonly number[],
 ): DataSet {
-  const { dataSet } = finishMaking(location, sharding, bases, starts, GOING);
+  const { dataSet } = finishCreation(location, sharding, bases, starts, DISCARDED_PREFIX);
   sweepReplaced(location);
   return dataSet;
 }
@@ -172,7 +172,7 @@ export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
 /** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
 export function sweepReplaced({ files, directory }: DataSetLocation): void {
   for (const name of files.list(directory))
-    if (name.startsWith(GOING)) removeDirectoryQuietly(files, `${directory}/${name}`);
+    if (name.startsWith(DISCARDED_PREFIX)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
 
 /** Removes the temporary directory of an incomplete data set, because a full disk may need the space. */
@@ -199,7 +199,7 @@ function removeDirectoryQuietly(files: Files, path: string): void {
  * Creates the empty directories of a new data set in the temporary directory `<directory>.making`. Returns the path of
  * each shard's directory.
  */
-export function beginMaking({ files, directory }: DataSetLocation, shards: number): string[] {
+export function beginCreation({ files, directory }: DataSetLocation, shards: number): string[] {
   const making = `${directory}.making`;
   files.removeDirectory(making);
   files.makeDirectory(making, directoryRightsOf(directory));
@@ -216,12 +216,12 @@ export function beginMaking({ files, directory }: DataSetLocation, shards: numbe
  * each shard, which must already be in the shard's directory and on stable storage. In the result, `aside` is the
  * directory to which the previous data set was moved, or null.
  */
-export function finishMaking(
+export function finishCreation(
   location: DataSetLocation,
   { shards, isStriped }: Sharding,
   bases: readonly ManifestFile[],
   starts: readonly number[] = [],
-  asideName = ASIDE,
+  asideName = BACKUP_PREFIX,
 ): { dataSet: DataSet; aside: string | null } {
   const { files, directory, prefix } = location;
   const making = `${directory}.making`;
@@ -238,7 +238,7 @@ export function finishMaking(
   const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet), fileRightsIn(making));
   const aside = moveToFinalPath(location, asideName);
-  fenceOffRedis(location);
+  writeRedisGuard(location);
   return { dataSet, aside };
 }
 
@@ -269,7 +269,7 @@ function writeBases(
  * new subdirectory, whose path is returned (otherwise null). After a crash at any step, `completeInterruptedMove` calls
  * this again, and it moves whatever remains.
  */
-function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string | null {
+function moveToFinalPath(location: DataSetLocation, asideName = BACKUP_PREFIX): string | null {
   const { files, directory, parent } = location;
   const making = `${directory}.making`;
   if (!files.exists(directory) || files.list(directory).length === 0) {
@@ -305,11 +305,11 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
 }
 
 /** Completes the move of a complete data set that a crash interrupted. */
-function adoptFinished(location: DataSetLocation): void {
+function completeInterruptedMove(location: DataSetLocation): void {
   const { files, directory } = location;
   if (!isHalfMoved(location)) return;
   // If the old data set was being moved away for removal, the rest of it is marked for removal as well.
-  moveToFinalPath(location, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
+  moveToFinalPath(location, files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX)) ? DISCARDED_PREFIX : BACKUP_PREFIX);
 }
 
 /**

@@ -13,7 +13,7 @@ import { baseFileName, incrementFileName, type ManifestFile } from './aof-manife
 import { fileRightsIn } from './data-set-rights.ts';
 
 /** Describes a file to create. `start` is the position of its first record. */
-export interface FileOrder {
+export interface JournalFileSpec {
   files: Files;
   directory: string;
   prefix: string;
@@ -32,7 +32,7 @@ export interface NewFile {
 }
 
 /** Creates an increment. An existing file with the same name is replaced; no manifest can be listing it. */
-export function createIncrement(order: FileOrder): NewFile {
+export function createIncrement(order: JournalFileSpec): NewFile {
   return createFile(order, incrementFileName(order.prefix, order.sequence));
 }
 
@@ -45,7 +45,7 @@ export function prepareIncrement({
   directory,
   prefix,
   sequence,
-}: Omit<FileOrder, 'start' | 'shard' | 'shards'>): number {
+}: Omit<JournalFileSpec, 'start' | 'shard' | 'shards'>): number {
   const path = `${directory}/${incrementFileName(prefix, sequence)}`;
   files.remove(path);
   return files.open(path, OPEN.create, fileRightsIn(directory));
@@ -55,7 +55,7 @@ export function prepareIncrement({
 export function beginIncrement(
   files: Files,
   fd: number,
-  { shard, shards, start }: Pick<FileOrder, 'shard' | 'shards' | 'start'>,
+  { shard, shards, start }: Pick<JournalFileSpec, 'shard' | 'shards' | 'start'>,
 ): { fd: number; salt: number; fileBytes: number } {
   const salt = random32();
   const line = formatFileLine({ shard, shards, start, salt });
@@ -91,7 +91,7 @@ export function readFileLine(files: Files, path: string): FileLine | null {
   }
 }
 
-function createFile({ files, directory, sequence, shard, shards, start }: FileOrder, name: string): NewFile {
+function createFile({ files, directory, sequence, shard, shards, start }: JournalFileSpec, name: string): NewFile {
   const salt = random32();
   const line = formatFileLine({ shard, shards, start, salt });
   const fileBytes = line.length;
@@ -125,7 +125,7 @@ export class BaseWriter {
   private readonly made: NewFile;
 
   /** `order.start` must be 0, because a base has positions of its own. `baseMemory` comes from createBaseMemory. */
-  constructor(order: FileOrder, baseMemory: JournalMemory) {
+  constructor(order: JournalFileSpec, baseMemory: JournalMemory) {
     this.files = order.files;
     this.made = createFile(order, baseFileName(order.prefix, order.sequence));
     const memory = { ...baseMemory, firstShard: order.shard };

@@ -78,7 +78,7 @@ function safeCut(scans: readonly ScanResult[]): number[] {
 }
 
 function scanAll(location: DataSetLocation, dataSet: DataSet): ScanResult[] {
-  return scanOrders(location, dataSet).map(({ shard, shards, files }) =>
+  return scanRequests(location, dataSet).map(({ shard, shards, files }) =>
     scanShard(location.files, files, shard, shards),
   );
 }
@@ -91,7 +91,7 @@ export interface FileScanRequest {
 }
 
 /** Returns the files to scan for each shard. Throws DamageError. */
-export function scanOrders(location: DataSetLocation, { shards }: DataSet): FileScanRequest[] {
+export function scanRequests(location: DataSetLocation, { shards }: DataSet): FileScanRequest[] {
   return Array.from({ length: shards }, (_, shard) => ({
     shard,
     shards,
@@ -169,7 +169,7 @@ function applyCut(
     // The truncation of the last file must be durable before the previous file is truncated. Otherwise a crash could
     // leave a gap between the two.
     if (emptied) files.syncData(fd);
-    settleBefore(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
+    truncatePreviousIncrement(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
   }
   const begin = scan.unbegun || emptied;
   const begun = begin ? beginIncrement(files, fd, { shard: scan.shard, shards, start: cut }) : null;
@@ -195,7 +195,7 @@ function replayEnd(index: number, lastIndex: number, at: CutPosition): number {
 }
 
 /** Truncates the second-to-last increment to at most `end` bytes, and syncs it. */
-function settleBefore(files: Files, path: string, end: number): void {
+function truncatePreviousIncrement(files: Files, path: string, end: number): void {
   const fd = files.open(path, OPEN.update);
   if (end < files.size(fd)) files.truncate(fd, end);
   files.syncData(fd);

@@ -14,7 +14,7 @@ import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
 import { manifestFileName, readManifest } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
 import type { DataSetLocation } from './data-set.ts';
-import { withoutFence } from './redis-fence.ts';
+import { withoutGuardLine } from './redis-guard.ts';
 
 /** The name of the file, in the data set's directory, that describes the imported Redis files. */
 export const TAKEN_OVER = 'skein.taken-over';
@@ -43,7 +43,7 @@ export interface RedisData {
 /** Returns the append-only files of a Redis server, or null if there are none. Throws DamageError. */
 export function findRedisJournal(location: DataSetLocation): RedisData | null {
   const path = `${location.directory}/${manifestFileName(location.prefix)}`;
-  if (linesOfRedis(location.files, path) !== null) return { what: path, files: filesOf(location, path) };
+  if (readRedisManifestLines(location.files, path) !== null) return { what: path, files: filesOf(location, path) };
   const single = `${location.parent}/${location.prefix}`;
   if (!location.files.exists(single)) return null;
   return { what: single, files: [{ path: single, mayBeTorn: true, inJournal: true }] };
@@ -58,10 +58,10 @@ export function findRedisSnapshot(files: Files, path: string): RedisData | null 
  * Returns the content of the manifest at `path` without the guard line. Returns null if the manifest does not exist or
  * contains only the guard.
  */
-export function linesOfRedis(files: Files, path: string): Buffer | null {
+export function readRedisManifestLines(files: Files, path: string): Buffer | null {
   if (!files.exists(path)) return null;
   const content = readWhole(files, path);
-  const lines = withoutFence(content);
+  const lines = withoutGuardLine(content);
   return lines.length === 0 && content.length > 0 ? null : lines;
 }
 
@@ -95,7 +95,7 @@ function locate({ files, directory, parent, prefix }: DataSetLocation, name: str
 export function describeRedisFiles(location: DataSetLocation): Buffer {
   const { files, directory, prefix } = location;
   const manifest = `${directory}/${manifestFileName(prefix)}`;
-  const content = linesOfRedis(files, manifest);
+  const content = readRedisManifestLines(files, manifest);
   if (content === null) return Buffer.alloc(0);
   const line = (facts: string, path: string): string => `${facts} ${path.slice(path.lastIndexOf('/') + 1)}\n`;
   const lines = [
@@ -123,7 +123,7 @@ function hex(value: number): string {
 /**
  * Returns true if the data set's directory contains no Redis files, or exactly those that `skein.taken-over` describes.
  */
-export function knowsRedisFiles(location: DataSetLocation): boolean {
+export function areRedisFilesUnchanged(location: DataSetLocation): boolean {
   const now = describeRedisFiles(location);
   if (now.length === 0) return true;
   const path = `${location.directory}/${TAKEN_OVER}`;

@@ -2,7 +2,7 @@
  * Reads the records of journal files in order and passes them to a handler. Recovery must already have verified and
  * truncated the files: a record that cannot be parsed throws DamageError.
  */
-import { newBuffer } from '../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../env/files.ts';
 import { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';

@@ -3,7 +3,7 @@
  * `flushIfLarge` converts them to commands afterwards.
  */
 
-import { joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { OWN_DIALECT } from '../keyspace/rdb/dialects.ts';
 import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb/rdb-types.ts';

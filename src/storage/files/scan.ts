@@ -178,7 +178,7 @@ class FileScan {
       throw new DamageError(before.path, result.endOffset, 'the file ends with bytes that are not part of any batch');
     if (this.position < result.end || !this.isLast || before.isBase)
       throw this.damage(`it begins at position ${this.position}, but the previous file ends at ${result.end}`);
-    const { safe } = this.behind(this.offset);
+    const { safe } = this.findValidBatches(this.offset);
     if (safe > result.end)
       throw new DamageError(
         before.path,
@@ -296,7 +296,7 @@ class FileScan {
   /** Returns true if the invalid batch at `offset` is the torn end of the last write. */
   private isTornTail(): boolean {
     if (!this.mayBeTorn) return false;
-    const { firstValid, safe } = this.behind(this.offset + 1);
+    const { firstValid, safe } = this.findValidBatches(this.offset + 1);
     if (safe > this.position) return false;
     return firstValid < 0 || this.hasLostSector(this.offset, firstValid);
   }
@@ -305,10 +305,10 @@ class FileScan {
    * Searches for valid batches from `offset` on. Returns the offset of the first one (-1 if there is none), and the
    * greatest durable position recorded so far or in those batches.
    */
-  private behind(offset: number): { firstValid: number; safe: number } {
+  private findValidBatches(offset: number): { firstValid: number; safe: number } {
     let firstValid = -1;
     let { safe } = this.result;
-    for (let at = this.nextWord(offset); at >= 0; at = this.nextWord(at + 1)) {
+    for (let at = this.nextHeaderOffset(offset); at >= 0; at = this.nextHeaderOffset(at + 1)) {
       const header = parseHeader(this.window.view(at, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
       if (header === null || header.shard !== this.result.shard || header.end - header.bytes < this.position) continue;
       if (!this.checks(at, header)) continue;
@@ -320,7 +320,7 @@ class FileScan {
   }
 
   /** Returns the offset of the next header from `offset` on, or -1 if there is none. */
-  private nextWord(offset: number): number {
+  private nextHeaderOffset(offset: number): number {
     while (offset < this.window.size) {
       const piece = this.window.view(offset, 64 * 1024);
       const found = piece.indexOf(HEADER_WORD, 0, 'latin1');

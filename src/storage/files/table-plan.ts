@@ -22,7 +22,7 @@ const MIN_ENTRY_BYTES = 3;
  */
 export class TablePlan {
   /** 1 for each shard that has received a key from the current section. */
-  readonly met: Uint8Array;
+  readonly seenShards: Uint8Array;
   private readonly spaces: readonly Keyspace[];
   private readonly owns: (shard: number) => boolean;
   private db = 0;
@@ -38,7 +38,7 @@ export class TablePlan {
   constructor(spaces: readonly Keyspace[], owns: (shard: number) => boolean) {
     this.spaces = spaces;
     this.owns = owns;
-    this.met = new Uint8Array(spaces.length);
+    this.seenShards = new Uint8Array(spaces.length);
     this.totals = spaces.map(() => 0);
   }
 
@@ -46,9 +46,9 @@ export class TablePlan {
   expect(db: number, keys: number, bytesLeft: number): void {
     this.db = db;
     this.expected = Math.min(keys, bytesLeft / MIN_ENTRY_BYTES);
-    this.unseen = KEYS_LOOKED_AT_PER_SHARD * this.met.length;
+    this.unseen = KEYS_LOOKED_AT_PER_SHARD * this.seenShards.length;
     this.pending = [];
-    this.met.fill(0);
+    this.seenShards.fill(0);
   }
 
   /** Counts `keys` more keys of the section. Once enough have been sampled, it schedules the presizing. */
@@ -57,11 +57,11 @@ export class TablePlan {
   }
 
   private share(): void {
-    let met = 0;
-    for (const one of this.met) met += one;
-    for (let shard = 0; shard < this.met.length; shard++) {
-      if (this.met[shard] === 0 || !this.owns(shard)) continue;
-      this.totals[shard] = this.spaces[shard].count(this.db) + Math.floor(this.expected / met);
+    let seenShards = 0;
+    for (const one of this.seenShards) seenShards += one;
+    for (let shard = 0; shard < this.seenShards.length; shard++) {
+      if (this.seenShards[shard] === 0 || !this.owns(shard)) continue;
+      this.totals[shard] = this.spaces[shard].count(this.db) + Math.floor(this.expected / seenShards);
       this.pending.push(shard);
     }
   }

@@ -65,7 +65,7 @@ const slowFromMs = (cause: DiskWaitCause): number => (cause === 'fsync' ? DELAYE
 export class DiskWaits {
   private readonly i32: Int32Array;
   private readonly i64: BigInt64Array;
-  private readonly feedsKeeper: boolean;
+  private readonly hasDurabilityProvider: boolean;
   private readonly shards: JournalWords[];
   private readonly clock: Pick<Clock, 'monotonicMs'>;
 
@@ -78,7 +78,7 @@ export class DiskWaits {
     this.i64 = new BigInt64Array(memory.control);
     this.shards = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
     this.clock = clock;
-    this.feedsKeeper = memory.feedsKeeper;
+    this.hasDurabilityProvider = memory.hasDurabilityProvider;
   }
 
   /** Begins a wait. Returns false, and changes nothing, if a wait with this cause is already running. */
@@ -165,7 +165,7 @@ export class DiskWaits {
    */
   syncLagMs(nowMs: number): number {
     // Only group commits maintain these timestamps, and none run with a durability provider.
-    if (this.feedsKeeper) return 0;
+    if (this.hasDurabilityProvider) return 0;
     const synced = this.shards.filter(({ i32, policy }) => i32[policy] >= POLICY.everysec);
     return Math.max(0, ...synced.map((shard) => shard.unsyncedAgeMs(nowMs)));
   }

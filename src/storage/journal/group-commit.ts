@@ -176,10 +176,10 @@ export class GroupCommit {
   /** Returns the shards that need a sync, and stores the current size of every file in `ends`. */
   private dirtyShards(due: boolean, all: boolean): number[] {
     const dirty: number[] = [];
-    const promised = this.promised();
+    const isAnySyncRequired = this.isAnySyncRequired();
     for (const { f64, fileBytes, shard } of this.words) {
       this.ends[shard] = f64[fileBytes];
-      if (this.needsSync(shard, due, all, promised)) dirty.push(shard);
+      if (this.needsSync(shard, due, all, isAnySyncRequired)) dirty.push(shard);
     }
     return dirty;
   }
@@ -220,13 +220,13 @@ export class GroupCommit {
     return true;
   }
 
-  private promised(): boolean {
-    if (this.i32[GLOBAL.rulesPromise] !== 0 || this.requested.includes(1)) return true;
+  private isAnySyncRequired(): boolean {
+    if (this.i32[GLOBAL.rulesRequireSync] !== 0 || this.requested.includes(1)) return true;
     for (const { i32, policy } of this.words) if (i32[policy] >= POLICY.everysec) return true;
     return this.words.some(isOnlyLogged);
   }
 
-  private needsSync(shard: number, due: boolean, all: boolean, promised: boolean): boolean {
+  private needsSync(shard: number, due: boolean, all: boolean, isAnySyncRequired: boolean): boolean {
     const words = this.words[shard];
     const syncedTo = words.loadPosition(words.durable);
     if (this.cut[shard] <= syncedTo) {
@@ -237,9 +237,9 @@ export class GroupCommit {
     if (words.i32[words.fd] < 0) return false;
     if (all || this.requested[shard] !== 0) return true;
     const policy = words.i32[words.policy];
-    const inSeconds = policy === POLICY.everysec || this.i32[GLOBAL.rulesPromise] !== 0;
+    const inSeconds = policy === POLICY.everysec || this.i32[GLOBAL.rulesRequireSync] !== 0;
     if (policy === POLICY.always || (inSeconds && due)) return true;
-    return promised && words.f64[words.jointEnd] > syncedTo;
+    return isAnySyncRequired && words.f64[words.jointEnd] > syncedTo;
   }
 
   /**

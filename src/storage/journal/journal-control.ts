@@ -107,8 +107,8 @@ export class JournalControl {
   }
 
   /** Records whether any durability rule has a policy that requires fsync. */
-  setRulesPromise(promise: boolean): void {
-    Atomics.store(this.i32, GLOBAL.rulesPromise, promise ? 1 : 0);
+  setRulesRequireSync(promise: boolean): void {
+    Atomics.store(this.i32, GLOBAL.rulesRequireSync, promise ? 1 : 0);
   }
 
   /**

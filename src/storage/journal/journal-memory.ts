@@ -72,7 +72,7 @@ export const GLOBAL = {
    * 1 if any durability rule has a policy that requires fsync, so keys in any shard may need one
    * (rule "durability by key").
    */
-  rulesPromise: 52,
+  rulesRequireSync: 52,
   /** The doorbell of the journal thread. */
   bell: 80,
   /** The Float64 index of the first SYNC_STATISTIC word. */
@@ -195,7 +195,7 @@ export interface JournalMemory {
    * no files. The provider's thread uses the journal thread's doorbell, copies the records into log entries, and
    * advances the positions.
    */
-  feedsKeeper: boolean;
+  hasDurabilityProvider: boolean;
   /**
    * True if slots are assigned to shards round-robin (createSlotMap). Every new data set must record this in its
    * manifest.
@@ -217,7 +217,7 @@ export interface JournalMemoryOptions {
   backlogBytes?: number;
   firstShard?: number;
   lanes?: number;
-  feedsKeeper?: boolean;
+  hasDurabilityProvider?: boolean;
   isStriped?: boolean;
 }
 
@@ -235,7 +235,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     throw new RangeError(`the journal block size must be a power of two from 64 to 2^30, got ${blockBytes}`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
     throw new RangeError(`the journal chain size must be a multiple of the block size and below 2^32, got ${chainBytes}`);
-  const { firstShard = 0, lanes = 0, feedsKeeper = false } = options;
+  const { firstShard = 0, lanes = 0, hasDurabilityProvider = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`at most ${MAX_LANES} sync lanes are supported, got ${lanes}`);
   const blocks = chainBytes / blockBytes;
   const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
@@ -251,7 +251,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     backlogBytes,
     firstShard,
     lanes,
-    feedsKeeper,
+    hasDurabilityProvider,
     isStriped: options.isStriped === true,
   };
   for (let shard = 0; shard < shards; shard++) {
@@ -259,7 +259,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     words.i32[words.fd] = -1;
     words.f64.fill(NO_PART, words.firstPart, words.firstPart + 2);
     initChain(words);
-    if (feedsKeeper) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+    if (hasDurabilityProvider) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }

@@ -36,7 +36,7 @@ const TRANSACTION_SHARE = 0.75;
  * Records up to this length need no blocks reserved in advance, because a pool's spare pages suffice for one such
  * record from each thread.
  */
-const MAX_UNASKED_BYTES = 2 * 2 ** 20;
+const MAX_UNRESERVED_BYTES = 2 * 2 ** 20;
 /** With aof-strict-everysec, writes wait while the oldest unsynced record is older than this. */
 export const MAX_UNSYNCED_MS = 2000;
 
@@ -48,7 +48,7 @@ export class Journal extends RecordLog {
    * See JournalMemory.hasDurabilityProvider. The provider's log entries are atomic and may start at any operation.
    * Operations therefore need no MULTI, and must begin and end in database 0.
    */
-  readonly feedsKeeper: boolean;
+  readonly hasDurabilityProvider: boolean;
   /**
    * The reason for the last failure of `reserve`: true if the records exceed the journal's capacity, false if the page
    * pool is short of memory.
@@ -77,7 +77,7 @@ export class Journal extends RecordLog {
     super(memory.pools[shard], memory, words);
     this.shard = memory.firstShard + shard;
     this.changes = new ChangeTable(memory.changes, shard);
-    this.feedsKeeper = memory.feedsKeeper;
+    this.hasDurabilityProvider = memory.hasDurabilityProvider;
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -109,7 +109,7 @@ export class Journal extends RecordLog {
       this.generation = i32[words.generation];
       this.moveTo(head);
     }
-    this.beginRecords(this.feedsKeeper ? 0 : i32[words.db]);
+    this.beginRecords(this.hasDurabilityProvider ? 0 : i32[words.db]);
     this.nowMs = nowMs;
   }
 
@@ -133,7 +133,7 @@ export class Journal extends RecordLog {
   /** Makes all appended records visible at once. */
   publish(): void {
     this.endRecords();
-    if (this.feedsKeeper && this.db !== 0) this.select(0);
+    if (this.hasDurabilityProvider && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
     if (head === f64[words.head]) return;
@@ -187,10 +187,10 @@ export class Journal extends RecordLog {
     const share = inTransaction ? TRANSACTION_SHARE : 1;
     this.isChainFull = used + bytes + 2 * this.blockBytes > this.capacityBytes * share;
     if (this.isChainFull) return false;
-    if (bytes <= MAX_UNASKED_BYTES && !this.pool.isTight) return true;
+    if (bytes <= MAX_UNRESERVED_BYTES && !this.pool.isTight) return true;
     // The size is doubled because the replication stream may need the same amount at the same time.
     if (!this.hasBlocksFor((2 * bytes) / share)) return false;
-    return bytes <= MAX_UNASKED_BYTES || this.holdBlocksBefore(this.latchedHead() + bytes);
+    return bytes <= MAX_UNRESERVED_BYTES || this.holdBlocksBefore(this.latchedHead() + bytes);
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------
@@ -211,7 +211,7 @@ export class Journal extends RecordLog {
    * `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
    */
   drain(): boolean {
-    return this.feedsKeeper ? this.drainer.requestEntry() : this.drainer.drain();
+    return this.hasDurabilityProvider ? this.drainer.requestEntry() : this.drainer.drain();
   }
 
   /**

@@ -9,7 +9,7 @@ import { SORTED_SET_TYPE } from './data-types/sorted-set-type.ts';
 import { STREAM_TYPE } from './data-types/stream-type.ts';
 import { TYPE_MASK, TYPE_STRING } from './entry.ts';
 import { RDB_TYPE } from './rdb/rdb-types.ts';
-import { refuseRdbType } from './rdb/rdb-unknown.ts';
+import { throwUnknownRdbType } from './rdb/rdb-unknown.ts';
 
 const byId: (DataType | undefined)[] = [];
 const byModuleId = new Map<bigint, DataType>();
@@ -64,8 +64,8 @@ export function typeName(id: number): string {
  * Returns the DataType that reads the non-string RDB type `rdbType`. If none is registered, throws an UnknownRdbError
  * whose message advises the user.
  */
-export function dataTypeReading(rdbType: number, from: RdbReader): DataType {
-  return readerOf(rdbType, from) ?? refuseRdbType(rdbType, from);
+export function dataTypeForRdbType(rdbType: number, from: RdbReader): DataType {
+  return readerOf(rdbType, from) ?? throwUnknownRdbType(rdbType, from);
 }
 
 /**
@@ -85,5 +85,5 @@ export function isKnownRdbType(rdbType: number, from: RdbReader): boolean {
 /** Advances `from` past a value of any supported RDB type. */
 export function skipRdbValue(rdbType: number, from: RdbReader): void {
   if (rdbType === RDB_TYPE.string) from.skipString();
-  else dataTypeReading(rdbType, from).skip(rdbType, from);
+  else dataTypeForRdbType(rdbType, from).skip(rdbType, from);
 }

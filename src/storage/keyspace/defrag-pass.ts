@@ -34,7 +34,7 @@ export class DefragPass {
     mover.budget = budget;
     return mover.repeat((db) => {
       this.db = db;
-      const hasMore = mover.inTurn(
+      const hasMore = mover.inSequence(
         () => mover.moveChains(ks.table, ks.root(db), this.moveEntry, this.moveContents),
         () => ks.slots?.defragment(db, mover) === true,
       );

@@ -75,7 +75,7 @@ export class DroppedTables {
   }
 
   /** Marks the dropped keys as charged to no account. Called after the memory rules have changed. */
-  leaveAccounts(): void {
+  detachFromAccounts(): void {
     for (let table = 1; table <= this.roots[this.at]; table++) this.roots[this.at + 2 * table] = NO_DATABASE;
   }
 }

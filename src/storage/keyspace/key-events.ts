@@ -84,7 +84,7 @@ export const STREAM_EVENT = keyEvents(stream, [
  * Events that are not specific to a command: expiry, eviction, the creation or replacement of a key, and a read of a
  * missing key.
  */
-export const LIFE_EVENT = {
+export const LIFECYCLE_EVENT = {
   ...keyEvents(EVENT_CLASS.expired, ['expired']),
   ...keyEvents(EVENT_CLASS.evicted, ['evicted']),
   ...keyEvents(EVENT_CLASS.newKey, ['new']),

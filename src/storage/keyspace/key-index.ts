@@ -50,7 +50,7 @@ const KEY_AT = 12;
 const SPARE_NAMES = 100_000;
 
 /** The name of a queued key as a byte range, with its hash. */
-export interface NotedKey {
+export interface QueuedKey {
   readonly hash: number;
   readonly buf: Buffer;
   readonly start: number;
@@ -220,7 +220,7 @@ export class KeyIndex {
     return words[FIRST] !== 0 && this.table.find(words[TABLE], hash, buf, start, end) !== 0;
   }
 
-  private first(): NotedKey {
+  private first(): QueuedKey {
     const { arena } = this;
     const entry = this.words[FIRST];
     const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
@@ -239,7 +239,7 @@ export class KeyIndex {
    * `visit` returns null, the name is dequeued. Otherwise the returned number is passed as `progress` to the next call,
    * on any thread; the first call receives 0. A key that changes between two calls is enqueued again.
    */
-  takeSome(visit: (key: NotedKey, progress: number) => number | null): void {
+  takeSome(visit: (key: QueuedKey, progress: number) => number | null): void {
     const { arena, words } = this;
     const entry = words[FIRST];
     const key = this.first();

@@ -558,8 +558,8 @@ export class Keyspace extends EntryBlocks {
   /** Recomputes the memory accounts from all keys. Called after the memory rules have changed. */
   recount(): void {
     this.accounts.clear();
-    this.values.leaveAccounts();
-    this.dropped.leaveAccounts();
+    this.values.detachFromAccounts();
+    this.dropped.detachFromAccounts();
     if (this.accounts.rules !== null) for (let db = 0; db < this.rootCount; db++) this.countKeys(db, 1);
   }
 

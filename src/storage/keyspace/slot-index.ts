@@ -15,7 +15,7 @@
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
-import { newArray } from '../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';

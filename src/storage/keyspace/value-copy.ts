@@ -5,7 +5,7 @@
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
-import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
@@ -23,7 +23,7 @@ const BYTES_PER_STEP = 32 * 1024;
 const SLACK_BYTES = 1 << 20;
 
 /** A value without a key: a string, or a structure of the private keyspace. */
-export interface LooseValue {
+export interface DetachedValue {
   readonly type: number;
   readonly expiry: number;
   readonly clock: number;
@@ -45,7 +45,7 @@ export function requireCapacity(ks: Keyspace, bytes: number): void {
  * The incremental copy of one value. Call `read` and `build` alternately until `isRead` is true; the result is `value`.
  */
 export class ValueCopy {
-  readonly value: LooseValue;
+  readonly value: DetachedValue;
   /** True once `read` has read the last chunk. */
   isRead = false;
   private readonly to: Keyspace;

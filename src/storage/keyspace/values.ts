@@ -131,7 +131,7 @@ export class Values {
   /**
    * Marks the dropped values as charged to no account (key-accounts.ts). Called after the memory rules have changed.
    */
-  leaveAccounts(): void {
+  detachFromAccounts(): void {
     for (let node = this.roots[this.firstDropped]; node !== 0; ) {
       const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
       const w = (node & OFFSET_MASK) << 2;

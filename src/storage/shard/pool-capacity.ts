@@ -4,7 +4,7 @@
  * every thread has all buffers from the start.
  */
 import { SPARE_SHARE } from '../../../native-free-shm/memory/pool-segments.ts';
-import { ownAddressBytes } from '../../../native-free-shm/system-room.ts';
+import { ownAddressBytes } from '../../../native-free-shm/available-memory.ts';
 import type { AddressLimits } from '../../env/address-space.ts';
 
 const MIB = 2 ** 20;

@@ -15,7 +15,7 @@ import { Claims } from '../../server/persistence/directory-claim.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
-import { linesOfRedis } from '../../storage/files/redis-files.ts';
+import { readRedisManifestLines } from '../../storage/files/redis-files.ts';
 import { checkCommitLog, replayDataSet } from './data-set-replay.ts';
 import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
@@ -87,7 +87,7 @@ export async function runCheck(args: readonly string[]): Promise<number> {
       allValid = (await checkPath(path, begun[i], pool, options, claims)) && allValid;
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      allValid = complain(`${path}: ${error.message}`);
+      allValid = reportFailure(`${path}: ${error.message}`);
     } finally {
       claims.releaseAll();
     }
@@ -108,21 +108,21 @@ async function checkPath(
   claims: Claims,
 ): Promise<boolean> {
   const files = filesOf(resolve(path));
-  if (files.length === 0) return complain(`${path}: this directory has no manifest and no RDB file`);
+  if (files.length === 0) return reportFailure(`${path}: this directory has no manifest and no RDB file`);
   const directories = files.map(replayableDirectory).filter((directory) => directory !== null);
   for (const directory of options.fix ? files.flatMap(enclosingData) : []) {
     const errorText = claims.takePath(directory, directory, `${directory} is in use by a server. Stop it first.`);
-    if (errorText !== null) return complain(errorText);
+    if (errorText !== null) return reportFailure(errorText);
   }
   for (const directory of directories) if (!settleCommitLog(directory, options)) return false;
   let isValid = true;
   for (const finding of await (begun ?? verify(path, pool, false))) {
-    if (typeof finding === 'string') return complain(`${path}: ${finding}`);
+    if (typeof finding === 'string') return reportFailure(`${path}: ${finding}`);
     isValid = report(finding, options) && isValid;
   }
   if (begun === undefined) await pool.endThreads();
   if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
-    return complain(`${path}: --replay needs the whole directory of a Skein data set or Raft member`);
+    return reportFailure(`${path}: --replay needs the whole directory of a Skein data set or Raft member`);
   for (const directory of directories) {
     if (options.replay || options.fix) isValid = checkRecords(directory, options) && isValid;
     else process.stdout.write(`${directory}\n  its records were not replayed: use --replay to check them\n`);
@@ -134,7 +134,7 @@ async function checkPath(
  * Verifies the files of one command-line path, in parallel if they are large enough. `isPoolShared` means that other
  * paths are being verified in the same pool.
  */
-function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[]> {
+function verify(path: string, pool: Pool, isPoolShared: boolean): Promise<Finding[]> {
   const parts: (Finding | FileTask)[] = [];
   let bytes = 0;
   try {
@@ -148,7 +148,7 @@ function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[
     if (!isSystemError(error)) throw error;
     parts.push(error.message);
   }
-  const isWorthThreads = bytes >= MIN_BYTES_FOR_THREADS && (hasCompany || parts.filter(isTask).length > 1);
+  const isWorthThreads = bytes >= MIN_BYTES_FOR_THREADS && (isPoolShared || parts.filter(isTask).length > 1);
   return Promise.all(parts.map((part) => (isTask(part) ? pool.run(part, isWorthThreads) : part)));
 }
 
@@ -166,7 +166,7 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
   try {
     const bytes = checkCommitLog(directory, fix);
     if (bytes > 0 && !fix)
-      return complain(`${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`);
+      return reportFailure(`${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`);
     const outcome = fix
       ? `${bytes} missing bytes were restored from it, and it was removed`
       : 'all of its data is already in the other files';
@@ -174,11 +174,11 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
     return true;
   } catch (error) {
     if (![DamageError, DataSetError, ReplayRefusedError].some((kind) => error instanceof kind)) throw error;
-    return complain(`${path}\n  NOT VALID: ${(error as Error).message}`);
+    return reportFailure(`${path}\n  NOT VALID: ${(error as Error).message}`);
   }
 }
 
-function complain(line: string): false {
+function reportFailure(line: string): false {
   process.stdout.write(`${line}\n`);
   return false;
 }
@@ -209,7 +209,7 @@ function checkRecords(directory: string, options: Options): boolean {
     return reportReplay(replayed, options);
   } catch (error) {
     if (!isReplayError(error)) throw error;
-    return complain(`  NOT VALID: ${error.message}`);
+    return reportFailure(`  NOT VALID: ${error.message}`);
   }
 }
 
@@ -250,7 +250,7 @@ function filesOf(path: string): string[] {
 
 /** Returns the manifests in `directory`, except a guard manifest whose only purpose is to keep Redis from starting. */
 function manifestsIn(directory: string): string[] {
-  return pathsIn(directory, '.manifest').filter((path) => linesOfRedis(systemFiles, path) !== null);
+  return pathsIn(directory, '.manifest').filter((path) => readRedisManifestLines(systemFiles, path) !== null);
 }
 
 function pathsIn(directory: string, ending: string): string[] {
@@ -281,12 +281,12 @@ function report({ path, lines, errorText, advice, cutTo }: CheckedFile, { fix, y
     return false;
   }
   if (!yes && !isConfirmed(`  Truncate ${path} to ${cutTo} bytes? [y/N]: `)) return false;
-  cut(path, cutTo);
+  truncateFile(path, cutTo);
   process.stdout.write(`  Successfully truncated to ${cutTo} bytes\n`);
   return true;
 }
 
-function cut(path: string, bytes: number): void {
+function truncateFile(path: string, bytes: number): void {
   const fd = systemFiles.open(path, OPEN.update);
   try {
     systemFiles.truncate(fd, bytes);

@@ -8,18 +8,18 @@ import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manif
 import { applyCommitLog, readCommitLog } from '../../storage/files/commit-log-file.ts';
 import { BadRecordError } from '../../storage/files/damage.ts';
 import {
-  beginMaking,
+  beginCreation,
   type DataSet,
   type DataSetLocation,
   dropUnfinished,
-  finishMaking,
+  finishCreation,
   parseTopManifest,
   shardDirectoryName,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
 import { filesToReplay } from '../../storage/files/recovery.ts';
-import { knowsRedisFiles } from '../../storage/files/redis-files.ts';
+import { areRedisFilesUnchanged } from '../../storage/files/redis-files.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
 import { OfflineData } from './offline-data.ts';
 import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
@@ -63,7 +63,7 @@ export function checkCommitLog(directory: string, applies: boolean): number {
  * than the data set.
  */
 export function refuseForeignFiles(directory: string): void {
-  if (!knowsRedisFiles(locationOfDirectory(directory)))
+  if (!areRedisFilesUnchanged(locationOfDirectory(directory)))
     throw new ReplayRefusedError(`${directory} contains Redis files that were not imported. Move them elsewhere first`);
 }
 
@@ -90,7 +90,7 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
   const records = new JournalRecords(data.executor, data.access, shard);
   const apply = (db: number, args: Args, offset: number): boolean => {
     try {
-      return trial.skipsSpoiler(path, offset) || records.apply(db, args, path, offset);
+      return trial.skipIfHalfApplied(path, offset) || records.apply(db, args, path, offset);
     } catch (error) {
       if (!(error instanceof BadRecordError)) throw error;
       if (error.cause instanceof HalfAppliedError) trial.abandon(path, offset, error.errorText);
@@ -111,10 +111,10 @@ function replaceFiles(location: DataSetLocation, dataSet: DataSet, data: Offline
   refuseForeignFiles(location.directory);
   const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   try {
-    const directories = beginMaking(location, dataSet.shards);
+    const directories = beginCreation(location, dataSet.shards);
     for (const [shard, directory] of directories.entries())
       data.saveRdb(`${directory}/${base.name}`, { first: shard, end: shard + 1 });
-    const { aside } = finishMaking(location, dataSet, new Array(dataSet.shards).fill(base));
+    const { aside } = finishCreation(location, dataSet, new Array(dataSet.shards).fill(base));
     return `The old files are in ${aside}.`;
   } catch (error) {
     dropUnfinished(location);

@@ -50,7 +50,7 @@ export function replayMember(directory: string): Replayed {
     const failing = member.regions.filter((region) => !member.replayRegion(region, data, trial));
     const [lacking] = member.emptyRegions;
     const gap = lacking === undefined ? {} : { gap: `this member lacks the keys of region ${lacking}` };
-    return { data, ...gap, skipped: trial.skipped, plan: PLAN, fix: () => member.foundGroup(failing, data) };
+    return { data, ...gap, skipped: trial.skipped, plan: PLAN, fix: () => member.createNewGroup(failing, data) };
   });
 }
 
@@ -81,7 +81,7 @@ class MemberFiles {
     );
     for (const { entry, path, offset } of entriesAfter(systemFiles, directory, this.identity.salt, snapshot?.head)) {
       if (isSplitOf(entry, region)) this.emptyRegions.delete(region);
-      if (entry.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
+      if (entry.kind !== 'data' || trial.skipIfHalfApplied(path, offset)) continue;
       location = { path, offset };
       const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
@@ -98,7 +98,7 @@ class MemberFiles {
    * Turns this member into a new single-member group. The logs of the regions in `failing` are replaced with snapshots
    * of `data`. Returns a message for the operator.
    */
-  foundGroup(failing: readonly number[], data: OfflineData): string {
+  createNewGroup(failing: readonly number[], data: OfflineData): string {
     const { directory, identity } = this;
     // Back up first, because opening a store can truncate the tail of its log.
     const copy = `${directory}-old-${randomHex(4)}`;

@@ -42,10 +42,10 @@ export function isReplayError(error: unknown): error is Error {
 export class Trial {
   readonly skipped: SkippedRecord[] = [];
   /** The error messages of the records that were half applied in earlier attempts, keyed by `path:offset`. */
-  private readonly spoilers: Map<string, string>;
+  private readonly halfApplied: Map<string, string>;
 
-  constructor(spoilers: Map<string, string>) {
-    this.spoilers = spoilers;
+  constructor(halfApplied: Map<string, string>) {
+    this.halfApplied = halfApplied;
   }
 
   /**
@@ -63,8 +63,8 @@ export class Trial {
    * If the record or log entry at `offset` was half applied in an earlier attempt, adds it to `skipped` and returns
    * true.
    */
-  skipsSpoiler(path: string, offset: number): boolean {
-    const message = this.spoilers.size === 0 ? undefined : this.spoilers.get(`${path}:${offset}`);
+  skipIfHalfApplied(path: string, offset: number): boolean {
+    const message = this.halfApplied.size === 0 ? undefined : this.halfApplied.get(`${path}:${offset}`);
     if (message !== undefined) this.skip(path, offset, message);
     return message !== undefined;
   }
@@ -74,20 +74,20 @@ export class Trial {
    * inconsistent. The next attempt skips it.
    */
   abandon(path: string, offset: number, message: string): never {
-    this.spoilers.set(`${path}:${offset}`, message);
+    this.halfApplied.set(`${path}:${offset}`, message);
     throw new HalfAppliedError(message);
   }
 }
 
 /** Repeats `attempt`, which must start from empty data each time, until no record fails in the middle of a change. */
 export function replayByTrial(attempt: (trial: Trial) => Replayed): Replayed {
-  const spoilers = new Map<string, string>();
+  const halfApplied = new Map<string, string>();
   for (;;) {
-    const knownCount = spoilers.size;
+    const knownCount = halfApplied.size;
     try {
-      return attempt(new Trial(spoilers));
+      return attempt(new Trial(halfApplied));
     } catch (error) {
-      if (spoilers.size === knownCount) throw error;
+      if (halfApplied.size === knownCount) throw error;
     }
   }
 }

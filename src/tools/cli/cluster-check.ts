@@ -43,7 +43,7 @@ export async function showKeyCounts(nodes: readonly AskedNode[], { print }: Cons
   const masters = nodes.filter(({ own }) => own.master === null);
   let total = 0;
   for (const { link, own } of masters) {
-    const keys = Number(await link.must('DBSIZE'));
+    const keys = Number(await link.runOrThrow('DBSIZE'));
     total += keys;
     const counts = `${keys} keys | ${slotCount(own)} slots | ${replicasOf(own, nodes)} slaves.`;
     print(`${addressText(own)} (${own.id.slice(0, 8)}...) -> ${counts}\n`);

@@ -43,16 +43,16 @@ export async function createCluster(
     print("Can I set the above configuration? (type 'yes' to accept): ");
     if ((await new PipedLines(process.stdin).next())?.trim() !== 'yes') return false;
   }
-  for (const { node, range } of plan) await node.link.must('CLUSTER', 'ADDSLOTSRANGE', ...range);
+  for (const { node, range } of plan) await node.link.runOrThrow('CLUSTER', 'ADDSLOTSRANGE', ...range);
   print('>>> Nodes configuration updated\n>>> Assign a different config epoch to each node\n');
   // Set the config epoch only where it is 0. A node that was reset keeps its epoch and rejects the command; the cluster
   // bus then resolves any epoch collisions.
   for (const [i, { link }] of nodes.entries())
-    if ((await link.must('CLUSTER', 'INFO')).includes('cluster_my_epoch:0\r'))
-      await link.must('CLUSTER', 'SET-CONFIG-EPOCH', i + 1);
+    if ((await link.runOrThrow('CLUSTER', 'INFO')).includes('cluster_my_epoch:0\r'))
+      await link.runOrThrow('CLUSTER', 'SET-CONFIG-EPOCH', i + 1);
   print('>>> Sending CLUSTER MEET messages to join the cluster\n');
   const [first, ...others] = nodes;
-  for (const { link } of others) await link.must('CLUSTER', 'MEET', first.link.ip, first.port, first.busPort);
+  for (const { link } of others) await link.runOrThrow('CLUSTER', 'MEET', first.link.ip, first.port, first.busPort);
   print('Waiting for the cluster to join\n');
   await join(nodes, plan);
   return true;
@@ -62,7 +62,7 @@ async function emptyNodes(links: readonly NodeLink[]): Promise<EmptyNode[]> {
   const nodes: EmptyNode[] = [];
   for (const link of links) {
     const [own, ...known] = await link.view();
-    if (known.length > 0 || own.ranges.length > 0 || (await link.must('DBSIZE')) !== '0')
+    if (known.length > 0 || own.ranges.length > 0 || (await link.runOrThrow('DBSIZE')) !== '0')
       throw new CommandFailed(
         `[ERR] Node ${addressText(link)} is not empty. Either the node already knows other nodes (check with CLUSTER NODES), has slots, or contains some key in database 0.`,
       );
@@ -106,10 +106,10 @@ async function join(nodes: readonly EmptyNode[], plan: Plan): Promise<void> {
     return slotOwners(view) === owners && nodes.every(({ id }) => view.some((line) => line.id === id));
   });
   for (const { node, replicas } of plan)
-    for (const { link } of replicas) await link.must('CLUSTER', 'REPLICATE', node.id);
+    for (const { link } of replicas) await link.runOrThrow('CLUSTER', 'REPLICATE', node.id);
   await untilEach(
     'does not know all replicas',
     async (link) => (await link.view()).filter(({ master }) => master === null).length === plan.length,
   );
-  await untilEach('does not report cluster_state:ok', async (link) => (await link.must('CLUSTER', 'INFO')).includes('cluster_state:ok'));
+  await untilEach('does not report cluster_state:ok', async (link) => (await link.runOrThrow('CLUSTER', 'INFO')).includes('cluster_state:ok'));
 }

@@ -100,7 +100,7 @@ export class NodeLink implements NodeAddress {
   }
 
   /** Returns the text of a command's reply. Throws CommandFailed for an error reply, and LinkError. */
-  async must(...words: readonly (string | number)[]): Promise<string> {
+  async runOrThrow(...words: readonly (string | number)[]): Promise<string> {
     const { kind, text } = await this.session.ask(words.map(String));
     if (kind !== 'error') return text;
     if (text.includes('cluster support disabled'))
@@ -113,7 +113,7 @@ export class NodeLink implements NodeAddress {
    * connection.
    */
   async view(): Promise<NodeLine[]> {
-    const lines = (await this.must('CLUSTER', 'NODES')).split('\n').filter(Boolean).map(parseLine);
+    const lines = (await this.runOrThrow('CLUSTER', 'NODES')).split('\n').filter(Boolean).map(parseLine);
     const own = lines.find(({ flags }) => flags.includes('myself'));
     if (own === undefined) throw new CommandFailed(`[ERR] Node ${addressText(this)} does not list itself.`);
     return [{ ...own, host: this.host, port: this.port }, ...lines.filter((line) => line !== own)];

@@ -114,7 +114,7 @@ export class KeyValues {
     for (const [at, { i, error }] of failed.entries())
       values[i] = this.rebuilt(db, keys[i], values[i]!, error, copies[at]);
     for (const [i, value] of values.entries())
-      if (value !== null && named(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
+      if (value !== null && withKeyInError(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
     return values;
   }
 
@@ -131,7 +131,7 @@ export class KeyValues {
       return null;
     }
     if (copy.isLossy || isTimedSet(value.payload)) this.omissions.recordLossy(db, key);
-    const payload = named(db, key, () => this.inspector.payloadAfter(key, commands));
+    const payload = withKeyInError(db, key, () => this.inspector.payloadAfter(key, commands));
     return payload === null ? null : { ...value, payload };
   }
 
@@ -154,7 +154,7 @@ export class KeyValues {
           continue;
         }
       }
-      const isPlain = original !== null && named(batch.db, key, () => this.isLossy(original));
+      const isPlain = original !== null && withKeyInError(batch.db, key, () => this.isLossy(original));
       unsure.push({ key, isPlain, values: [original, copy].filter((value) => isAlive(value, nowMs)) });
     }
     const requests = unsure.flatMap(({ isPlain, values }) =>
@@ -208,7 +208,7 @@ export class KeyValues {
 
   /** Returns the payload that the target can restore. */
   private payloadForTarget(db: number, key: string, { payload }: Value): string {
-    return this.target.isSkein ? payload : named(db, key, () => this.inspector.convert(payload, this.target.dialect));
+    return this.target.isSkein ? payload : withKeyInError(db, key, () => this.inspector.convert(payload, this.target.dialect));
   }
 
   private isLossy({ payload }: Value): boolean {
@@ -237,7 +237,7 @@ async function read(peer: Peer, { db, keys }: KeyBatch): Promise<(Value | null)[
 }
 
 /** Runs `work`, and converts a PayloadError to a MigrateError that names the key. */
-function named<T>(db: number, key: string, work: () => T): T {
+function withKeyInError<T>(db: number, key: string, work: () => T): T {
   try {
     return work();
   } catch (error) {

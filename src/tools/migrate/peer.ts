@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import { DIALECTS, type Dialect, dialectOfInfo } from '../../storage/keyspace/rdb/dialects.ts';
 import { ServerLink } from '../cli/server-link.ts';
-import { type InfoFields, infoFields, inTime } from '../tune/server-questions.ts';
+import { type InfoFields, infoFields, withTimeout } from '../tune/server-questions.ts';
 import { showProgress } from '../tune/tune-screen.ts';
 import type { Endpoint } from './migrate-options.ts';
 import { showBar } from './migrate-screen.ts';
@@ -60,7 +60,7 @@ export class Peer {
 
   private static async connect(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
     const { host, port, user, password } = endpoint;
-    const link = await inTime(ServerLink.open(endpoint)).catch((error: Error) => {
+    const link = await withTimeout(ServerLink.open(endpoint)).catch((error: Error) => {
       throw new MigrateError(`The ${role} at ${host}:${port} cannot be reached: ${error.message}`);
     });
     const peer = new Peer(role, endpoint, link, secrets);
@@ -75,7 +75,7 @@ export class Peer {
   }
 
   /** Opens a second connection to the same server. */
-  another(): Promise<Peer> {
+  openSecondConnection(): Promise<Peer> {
     return Peer.connect(this.role, this.endpoint, this.secrets);
   }
 
@@ -97,8 +97,8 @@ export class Peer {
    */
   async tryAll(commands: readonly Words[]): Promise<Reply[]> {
     for (;;) {
-      const replies = await inTime(this.exchange(commands)).catch((error: Error) => {
-        throw new MigrateError(`The connection to the ${this.role} has failed: ${this.censored(error.message)}`);
+      const replies = await withTimeout(this.exchange(commands)).catch((error: Error) => {
+        throw new MigrateError(`The connection to the ${this.role} has failed: ${this.redact(error.message)}`);
       });
       if (!replies.some(({ kind, text }) => kind === 'error' && text.startsWith('LOADING'))) return replies;
       showProgress(`The ${this.role} is loading`);
@@ -158,14 +158,14 @@ export class Peer {
 
   /** Returns the error to throw for an error reply to `what`. */
   refusal(what: string, reply: Reply): MigrateError {
-    return new MigrateError(`The ${this.role} has refused ${what}: ${this.censored(reply.text)}`);
+    return new MigrateError(`The ${this.role} has refused ${what}: ${this.redact(reply.text)}`);
   }
 
   /**
    * Removes secrets from an error message. Servers echo arguments in errors; for unknown commands they are truncated
    * and would not match a secret, so that part is removed entirely.
    */
-  private censored(text: string): string {
+  private redact(text: string): string {
     const withoutArguments = text.replace(/, with args beginning with.*/s, '');
     return this.secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), withoutArguments);
   }

@@ -50,7 +50,7 @@ export class ReplicaTransfer implements Transfer {
     const { target } = this.values;
     target.isReadOnly = (await target.setting('replica-read-only')) !== 'no';
     await copyState(this.values, true);
-    await this.recordDialect();
+    await this.warnAboutDialect();
     this.refuseEvictions = await watchEvictions(target);
     this.comparedAdds = await this.vectorAdds();
     const keys = await this.compareAll();
@@ -149,7 +149,7 @@ export class ReplicaTransfer implements Transfer {
    * Warns if the source's replication stream, which uses one dialect for all replicas, is not in the target's dialect.
    * The comparison detects any resulting data loss, and this warning explains it.
    */
-  private async recordDialect(): Promise<void> {
+  private async warnAboutDialect(): Promise<void> {
     const { source, target } = this.values;
     const dialect = (await source.info('replication')).get('repl_dialect');
     if (target.isSkein || dialect === undefined || dialect === target.dialect.name) return;

@@ -60,7 +60,7 @@ async function migrate(options: MigrateOptions): Promise<void> {
   const transfer = await prepared(chosen, values, options);
   values.omissions.list();
   refuseNewOmissions(values);
-  if (options.handsOver || (await isConfirmedAwake(values))) await handOver(transfer, values, options);
+  if (options.handsOver || (await confirmWithKeepAlive(values))) await handOver(transfer, values, options);
   else say(transfer.interim);
 }
 
@@ -130,7 +130,7 @@ function refuseNewOmissions({ omissions }: KeyValues): void {
  * Asks whether to hand over, and pings both servers while waiting. The answer may take hours, and the `timeout` setting
  * closes idle connections.
  */
-async function isConfirmedAwake({ source, target }: KeyValues): Promise<boolean> {
+async function confirmWithKeepAlive({ source, target }: KeyValues): Promise<boolean> {
   const answer = isConfirmed('Pause the writes at the source and hand over now?');
   for (;;) {
     const outcome = await Promise.race([answer, pause(KEEP_AWAKE_MS, null)]);
@@ -140,7 +140,7 @@ async function isConfirmedAwake({ source, target }: KeyValues): Promise<boolean>
 }
 
 async function handOver(transfer: Transfer, values: KeyValues, { pauses }: MigrateOptions): Promise<void> {
-  const writes = new WritePause(await values.source.another(), pauses);
+  const writes = new WritePause(await values.source.openSecondConnection(), pauses);
   const begunMs = performance.now();
   say(pauses ? 'Pausing the writes at the source.' : 'The source must not receive any writes from now on.');
   try {

@@ -6,7 +6,7 @@ import { say } from './migrate-screen.ts';
 import { examples, type Omissions } from './omissions.ts';
 import { MigrateError, type Peer } from './peer.ts';
 
-export interface Ends {
+export interface MigrationPeers {
   readonly source: Peer;
   readonly target: Peer;
   readonly omissions: Omissions;
@@ -36,7 +36,7 @@ function unmatched(items: Items['commands'], other: Items['commands'] | undefine
  * Reads every kind of state from both servers, and returns the kinds that can be copied. For the other kinds, records
  * the items that the target lacks as omissions.
  */
-export async function surveyState({ source, target, omissions, aliases }: Ends): Promise<MovingKind[]> {
+export async function surveyState({ source, target, omissions, aliases }: MigrationPeers): Promise<MovingKind[]> {
   const moving: MovingKind[] = [];
   await Promise.all([source.select(0), target.select(0)]);
   for (const kind of OTHER_STATE) {
@@ -77,7 +77,7 @@ export async function heldState(peer: Peer): Promise<string[]> {
  * Makes the target's items match the source's. Equal items are kept, so their indexes are not rebuilt. With
  * `isReplica`, copies only the items that replication does not transfer.
  */
-export async function copyState(ends: Ends, isReplica = false): Promise<void> {
+export async function copyState(ends: MigrationPeers, isReplica = false): Promise<void> {
   for (const { wanted, present, removal, isDescribed } of await surveyState(ends)) {
     if (isReplica && !isDescribed) continue;
     // Delete first, because an alias or a function name may have moved from one item to another.
@@ -87,7 +87,7 @@ export async function copyState(ends: Ends, isReplica = false): Promise<void> {
 }
 
 /** Throws if any copied item differs between the servers. Writes at the source must be paused. */
-export async function compareState(ends: Ends): Promise<void> {
+export async function compareState(ends: MigrationPeers): Promise<void> {
   for (const { kind, wanted, present } of await surveyState(ends)) {
     const names = new Set([...unmatched(wanted, present), ...unmatched(present, wanted)]);
     if (names.size > 0)

@@ -6,8 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { IMITATIONS } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
 import type { LoadGenerator, Run } from './load-generator.ts';
-import { inTurns } from './rounds.ts';
-import { ask, askInfo, inTime, withLink } from './server-questions.ts';
+import { runInterleaved } from './rounds.ts';
+import { ask, askInfo, withTimeout, withLink } from './server-questions.ts';
 import type { TrialServers } from './trial-servers.ts';
 import type { TrialSettings } from './trial-settings.ts';
 import type { Workload } from './workload.ts';
@@ -48,7 +48,7 @@ function rewriteEnded(target: LoadTarget): Promise<void> {
 export async function renewData(target: LoadTarget, workload: Workload): Promise<void> {
   await withLink(target, (link) => ask(link, 'FLUSHALL'));
   await createKeys(target, workload);
-  await inTime(rewriteEnded(target));
+  await withTimeout(rewriteEnded(target));
 }
 
 async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: number): Promise<Run[][]> {
@@ -56,7 +56,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
   const drifts = Object.keys(workload.mix).some((name) => IMITATIONS.get(name)!.drifts);
   const total = (WARM_ROUNDS + rounds) * targets.length;
   let [done, overheadMs, ms] = [0, 0, 0];
-  const runs = await inTurns(targets, WARM_ROUNDS + rounds, async (target, round) => {
+  const runs = await runInterleaved(targets, WARM_ROUNDS + rounds, async (target, round) => {
     progress?.(round < WARM_ROUNDS ? 'warming up' : `round ${round - WARM_ROUNDS + 1} of ${rounds}`);
     const began = performance.now();
     // Compute the run duration once per round, so that all runs of a round are equally long.
@@ -64,7 +64,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
       ms = Math.max(MIN_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
     if (drifts && round > 0) await renewData(target, workload);
     const run = await generator.measure(target, workload, ms);
-    await inTime(rewriteEnded(target));
+    await withTimeout(rewriteEnded(target));
     overheadMs += performance.now() - began - ms;
     done++;
     return run;

@@ -137,9 +137,9 @@ class LoadClients {
 }
 
 /** The main loop of a load thread: executes each LoadRequest from `port`, and replies with one LoadAnswer. */
-export function serveLoadOrders(port: MessagePort): void {
+export function serveLoadRequests(port: MessagePort): void {
   let clients: LoadClients | undefined;
-  const obey = async (order: LoadRequest): Promise<LoadAnswer> => {
+  const handleRequest = async (order: LoadRequest): Promise<LoadAnswer> => {
     if (order.kind === 'run') return { result: await clients!.run(order.ms) };
     clients?.close();
     if (order.kind === 'close') return {};
@@ -148,6 +148,6 @@ export function serveLoadOrders(port: MessagePort): void {
     return {};
   };
   port.on('message', async (order: LoadRequest) => {
-    port.postMessage(await obey(order).catch((error: Error) => ({ failure: error.message })));
+    port.postMessage(await handleRequest(order).catch((error: Error) => ({ failure: error.message })));
   });
 }

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import type { Load, LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
-import { askInfo, inTime, withLink } from './server-questions.ts';
+import { askInfo, withTimeout, withLink } from './server-questions.ts';
 import { timeAt } from './time-buckets.ts';
 import { sumOf } from './workload.ts';
 
@@ -22,7 +22,7 @@ export type Run = {
 /**
  * The default is half the cores, because without pipelining a request costs the client about as much CPU as the server.
  */
-export const USUAL_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
+export const DEFAULT_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
 
 /**
  * The maximum warm-up time of a run (at most half of it). It is not measured, because the server is still moving the
@@ -40,7 +40,7 @@ async function cpuSeconds(targets: readonly LoadTarget[]): Promise<number> {
  * Sends a request to each thread and returns the results. Waits for all replies before throwing, because a late reply
  * would be mistaken for the reply to the next request.
  */
-async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
+async function sendToThreads(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
   const answers = await Promise.all(
     threads.map(async (thread, i) => {
       thread.postMessage(orderOf(i));
@@ -68,7 +68,7 @@ function runOf(results: readonly ThreadResult[], cpu: number): Run {
 export class LoadGenerator {
   private readonly threads: Worker[];
 
-  constructor(threads = USUAL_LOAD_THREADS) {
+  constructor(threads = DEFAULT_LOAD_THREADS) {
     this.threads = Array.from({ length: threads }, () => newThread('load'));
   }
 
@@ -87,16 +87,16 @@ export class LoadGenerator {
     const clientsOf = (thread: number) => [...Array(load.clients).keys()].filter((n) => n % threads.length === thread);
     const run = async () => {
       try {
-        await order(threads, (thread) => ({ kind: 'open', targets, load, clients: clientsOf(thread) }));
-        if (settlingMs > 0) await order(threads, () => ({ kind: 'run', ms: settlingMs }));
+        await sendToThreads(threads, (thread) => ({ kind: 'open', targets, load, clients: clientsOf(thread) }));
+        if (settlingMs > 0) await sendToThreads(threads, () => ({ kind: 'run', ms: settlingMs }));
         const before = await cpuSeconds(targets);
-        const results = await order(threads, () => ({ kind: 'run', ms: ms - settlingMs }));
+        const results = await sendToThreads(threads, () => ({ kind: 'run', ms: ms - settlingMs }));
         return runOf(results, (await cpuSeconds(targets)) - before);
       } finally {
-        await order(threads, () => ({ kind: 'close' }));
+        await sendToThreads(threads, () => ({ kind: 'close' }));
       }
     };
-    return inTime(run(), ms);
+    return withTimeout(run(), ms);
   }
 
   async close(): Promise<void> {

@@ -10,7 +10,7 @@ import { RequestTemplate } from './request-templates.ts';
 import { ask, type InfoFields, infoFields, type ServerAccess, withServer } from './server-questions.ts';
 import { type Observation, watch } from './server-watch.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
-import { MAX, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
+import { MAX, sumOf, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
 
 /** The minimum share of the traffic for a key to count as hot. Smaller shares are within the sampling error. */
 const HOT_KEY_SHARE = 0.01;
@@ -46,11 +46,11 @@ function valueBytesOf(mix: Workload['mix'], bytes: number, hitShare: number): nu
   let [values, frames] = [0, 0];
   for (const [name, calls] of Object.entries(mix)) {
     const { form, kind, returns = 0 } = IMITATIONS.get(name)!;
-    const request = new RequestTemplate(form, kind, { ...USUAL_WORKLOAD, valueBytes: 0 });
+    const request = new RequestTemplate(form, kind, { ...DEFAULT_WORKLOAD, valueBytes: 0 });
     values += calls * (valuesIn(form) + returns * hitShare);
     frames += calls * (request.bytes.length + REPLY_BYTES * Math.max(1, returns));
   }
-  return values === 0 ? USUAL_WORKLOAD.valueBytes : (bytes - frames) / values;
+  return values === 0 ? DEFAULT_WORKLOAD.valueBytes : (bytes - frames) / values;
 }
 
 function clientBytes(info: InfoFields, grown: Growth): number {
@@ -89,7 +89,7 @@ export function workloadBetween(
   const reads = grown('total_reads_processed') - (total - work);
   const keys = [...after.keys()].filter((field) => /^db\d+$/.test(field)).map((field) => numberOf(after, field));
   const workload: Workload = {
-    ...USUAL_WORKLOAD,
+    ...DEFAULT_WORKLOAD,
     mix,
     valueBytes: limited('valueBytes', valueBytesOf(mix, bytes, lookups > 0 ? grown('keyspace_hits') / lookups : 1)),
     keys: limited('keys', sumOf(keys)),

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
-import { checkWorkload, sharesText, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
+import { checkWorkload, sharesText, sumOf, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
 
 const FORMAT = 'skein-workload 1';
 const HOT_KEYS_UNKNOWN =
@@ -37,9 +37,9 @@ export function readRecording(path: string): Recording {
     if (format !== FORMAT) throw new Error(`format must be "${FORMAT}".`);
     if (fsync !== null && !Object.hasOwn(DURABILITIES, fsync))
       throw new Error('fsync must be always, everysec, no or off.');
-    const unknown = Object.keys(given ?? {}).find((name) => !(name in USUAL_WORKLOAD));
+    const unknown = Object.keys(given ?? {}).find((name) => !(name in DEFAULT_WORKLOAD));
     if (unknown !== undefined) throw new Error(`unknown workload field '${unknown}'.`);
-    const workload = { ...USUAL_WORKLOAD, ...given };
+    const workload = { ...DEFAULT_WORKLOAD, ...given };
     checkWorkload(workload);
     return { workload, fsync, notImitated: { ...notImitated }, hotKeysUnknown: hotKeysUnknown === true };
   } catch (error) {

@@ -17,7 +17,7 @@ export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: re
  * Measures each contender once per round, rotating which contender goes first. Returns the results indexed by
  * contender, then by round.
  */
-export async function inTurns<C, R>(
+export async function runInterleaved<C, R>(
   all: readonly C[],
   rounds: number,
   once: (contender: C, round: number) => Promise<R>,

@@ -19,7 +19,7 @@ import { parseTuneOptions, type TuneOptions } from './tune-options.ts';
 import { aligned, configLines, doubtsOf, durabilityNotes, trialCells, winnerText } from './tune-report.ts';
 import { showLines, showProgress, showSentences } from './tune-screen.ts';
 import { TUNE_USAGE } from './tune-usage.ts';
-import { USUAL_WORKLOAD, workloadText } from './workload.ts';
+import { DEFAULT_WORKLOAD, workloadText } from './workload.ts';
 
 /**
  * The fraction of the time budget for the final run that finds the bottleneck. That run gets at least MIN_LIMIT_MS, so
@@ -95,7 +95,7 @@ function showLimit({ headline, reason, nextStep, evidence, notes }: LimitReport)
 
 async function sourceOf({ recordedServer: server, recordSeconds, workloadFile }: TuneOptions): Promise<Recording> {
   if (workloadFile !== undefined) return readRecording(workloadFile);
-  if (server === undefined) return { workload: USUAL_WORKLOAD, fsync: null, notImitated: {}, hotKeysUnknown: false };
+  if (server === undefined) return { workload: DEFAULT_WORKLOAD, fsync: null, notImitated: {}, hotKeysUnknown: false };
   const { notes, ...recording } = await observe('record', server, recordSeconds, record);
   showSentences('Notes', notes);
   return recording;

@@ -10,7 +10,7 @@ export type ServerAccess = Address & Pick<CliOptions, 'user' | 'password'>;
 export type InfoFields = ReadonlyMap<string, string>;
 
 /** Rejects if `work` takes more than a minute longer than `expectedMs`, so that a hung server cannot hang the tool. */
-export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
+export function withTimeout<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + TIMEOUT_MS);
     work.then(resolve, reject).finally(() => clearTimeout(timer));
@@ -23,7 +23,7 @@ export class ReplyError extends Error {}
 /** Sends a command and returns its reply. Throws ReplyError if the reply is an error. */
 export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> {
   link.send(words);
-  const reply = await inTime(link.next());
+  const reply = await withTimeout(link.next());
   if (reply.kind === 'error') throw new ReplyError(`${words[0]} failed: ${reply.text}`);
   return reply;
 }
@@ -40,7 +40,7 @@ export async function askInfo(link: ServerLink, section: string): Promise<InfoFi
 
 /** Connects, logs in if there is a password, and closes the link when `use` has settled. */
 export async function withServer<T>(server: ServerAccess, use: (link: ServerLink) => Promise<T>): Promise<T> {
-  const link = await inTime(ServerLink.open(server));
+  const link = await withTimeout(ServerLink.open(server));
   try {
     if (server.password !== null)
       await ask(link, 'AUTH', ...(server.user === '' ? [] : [server.user]), server.password);

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import { join, resolve } from 'node:path';
 import type { LoadTarget } from './load-clients.ts';
-import { inTime } from './server-questions.ts';
+import { withTimeout } from './server-questions.ts';
 import { durabilityLines, type TrialSettings, TUNED } from './trial-settings.ts';
 
 const PORT_ATTEMPTS = 5;
@@ -71,7 +71,7 @@ export class TrialServers {
   async start(settings: TrialSettings): Promise<LoadTarget> {
     for (let attempt = 1; ; attempt++) {
       const target = { port: await unusedPort(), password: randomUUID() };
-      const failure = await inTime(failureOf(this.spawn(configOf(target, settings))));
+      const failure = await withTimeout(failureOf(this.spawn(configOf(target, settings))));
       if (failure === null) return target;
       if (attempt === PORT_ATTEMPTS || !failure.includes('Failed listening on port'))
         throw new Error(`a server did not start:\n${failure.trim()}`);

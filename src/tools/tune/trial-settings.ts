@@ -29,7 +29,7 @@ export const MAX_WORKERS = 60;
 export const MAX_SHARDS = 256;
 
 /** Returns the values to try by default. The server's defaults come first. */
-export function usualChoices(cores: number): Choices {
+export function defaultChoices(cores: number): Choices {
   const counts = (max: number, all: number[]) => [...new Set(all.map((n) => Math.min(max, Math.ceil(n))))];
   return {
     workers: counts(MAX_WORKERS, [cores, cores * 0.75, cores / 2, cores / 4, 1]),

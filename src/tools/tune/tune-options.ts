@@ -3,17 +3,17 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type CliOptions, parseCliOptions } from '../cli/cli-options.ts';
 import { UsageError } from '../cli/option-values.ts';
-import { USUAL_LOAD_THREADS } from './load-generator.ts';
+import { DEFAULT_LOAD_THREADS } from './load-generator.ts';
 import {
   type Choices,
   DURABILITIES,
   type Durability,
   MAX_SHARDS,
   MAX_WORKERS,
-  usualChoices,
+  defaultChoices,
 } from './trial-settings.ts';
 import { GOALS } from './verdict.ts';
-import { checkWorkload, MAX, SLOT_USES, USUAL_WORKLOAD, type Workload } from './workload.ts';
+import { checkWorkload, MAX, SLOT_USES, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
 
 /** Connection options, with the same meaning as in `skein cli`. */
 const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];
@@ -84,7 +84,7 @@ function workloadChanges(given: Given): Partial<Workload> {
     slots: given('slots', oneOf(namesOf(SLOT_USES))),
   };
   const changes = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
-  checkWorkload({ ...USUAL_WORKLOAD, ...changes });
+  checkWorkload({ ...DEFAULT_WORKLOAD, ...changes });
   return changes;
 }
 
@@ -118,7 +118,7 @@ function serverOf(given: Given, option: 'record' | 'live'): CliOptions | undefin
 }
 
 function choicesOf(given: Given): Choices {
-  const usual = usualChoices(availableParallelism());
+  const usual = defaultChoices(availableParallelism());
   const words = (name: 'connection-routing' | 'cross-shard') => given(name, listOf(oneOf(usual[name]))) ?? usual[name];
   return {
     workers: given('workers', listOf(whole(MAX_WORKERS))) ?? usual.workers,
@@ -150,7 +150,7 @@ export function parseTuneOptions(args: string[]) {
     comparedFsync: given('compare-fsync', policies) ?? namesOf(DURABILITIES),
     choices: choicesOf(given),
     rounds: given('rounds', whole(1000, MIN_ROUNDS)) ?? 5,
-    loadThreads: given('load-threads', whole(256)) ?? USUAL_LOAD_THREADS,
+    loadThreads: given('load-threads', whole(256)) ?? DEFAULT_LOAD_THREADS,
     dir: given('dir', String) ?? tmpdir(),
   };
 }

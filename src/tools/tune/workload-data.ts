@@ -3,7 +3,7 @@ import type { ServerLink } from '../cli/server-link.ts';
 import { CREATORS, valuesIn } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
 import { keyGroups, kindsOf, RequestTemplate } from './request-templates.ts';
-import { inTime, withLink } from './server-questions.ts';
+import { withTimeout, withLink } from './server-questions.ts';
 import { sumOf, type Workload } from './workload.ts';
 
 const BATCH_BYTES = 1 << 20;
@@ -30,7 +30,7 @@ export function createKeys(target: LoadTarget, workload: Workload): Promise<void
         for (let n = first, at = 0; at < out.length; n++)
           at = template.write(out, at, n % groups, Math.floor(n / groups));
         link.write(out);
-        await inTime(readReplies(link, count));
+        await withTimeout(readReplies(link, count));
       }
     }
   });

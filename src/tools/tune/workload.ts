@@ -24,7 +24,7 @@ export interface Workload {
 }
 
 /** The default workload, modelled on that of memtier_benchmark. */
-export const USUAL_WORKLOAD: Workload = {
+export const DEFAULT_WORKLOAD: Workload = {
   mix: { get: 10, set: 1 },
   valueBytes: 256,
   keys: 100_000,

@@ -118,7 +118,7 @@ describeWith([STOCK.program], 'rename-command', () => {
     const config = `rename-command keys kk\nrename-command kk KEYS\n${line}\n`;
     const server = servers.add(await ServerProcess.spawn({ command: SKEIN, config }));
     expect((await server.exit()).code).toBe(1);
-    expect(server.log()).toMatch(/^\S+server\.conf, line 3: 'rename-command' cannot be obeyed: [^\n]+\.\n$/);
+    expect(server.log()).toMatch(/^\S+server\.conf, line 3: 'rename-command' cannot be applied: [^\n]+\.\n$/);
     expect(server.log()).toContain(errorText);
   });
 });

@@ -9,7 +9,7 @@ import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import { record } from '../../../src/tools/tune/recorder.ts';
 import { gapsOf } from '../../../src/tools/tune/recording.ts';
 import { parseTuneOptions } from '../../../src/tools/tune/tune-options.ts';
-import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
+import { DEFAULT_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
 import { createKeys } from '../../../src/tools/tune/workload-data.ts';
 import { makeCertificate, writeCertificate } from '../../support/certificates.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -18,7 +18,7 @@ import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.t
 import { freePort, ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-const SMALL: Workload = { ...USUAL_WORKLOAD, keys: 70, clients: 5, pipeline: 8 };
+const SMALL: Workload = { ...DEFAULT_WORKLOAD, keys: 70, clients: 5, pipeline: 8 };
 const generator = new LoadGenerator(2);
 const directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
 const authority = makeCertificate('authority');

@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { withoutFence } from '../../../src/storage/files/redis-fence.ts';
+import { withoutGuardLine } from '../../../src/storage/files/redis-guard.ts';
 import { digestOf, fill } from '../../compat/sample-values.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -68,7 +68,7 @@ describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
     readdirSync(join(directory, 'appendonlydir'))
       .filter((name) => name.startsWith('appendonly'))
       .map(
-        (name) => `${name} ${withoutFence(readFileSync(join(directory, 'appendonlydir', name))).toString('latin1')}`,
+        (name) => `${name} ${withoutGuardLine(readFileSync(join(directory, 'appendonlydir', name))).toString('latin1')}`,
       );
 
   test.each(EVERY_PHASE ? PHASES : PHASES.filter((_, i) => i % 3 === 1))('%s', async (_, plant) => {

@@ -17,7 +17,7 @@ const ROUND_MS = 10_000;
 const MAX_STEPS = 3_000_000;
 
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
-const RUNS = 'src/engine/dispatch/hold.ts';
+const RUNS = 'src/engine/dispatch/pipeline-batch-runner.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';

@@ -6,7 +6,7 @@
 
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
 import { EntryCutter } from '../../../src/features/raft/entry-cutter.ts';
-import { MODE, type RegionWords, STATUS, TICKET } from '../../../src/features/raft/raft-memory.ts';
+import { MODE, type SharedRegionState, STATUS, TICKET } from '../../../src/features/raft/raft-memory.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
 import type { Outbox } from '../../../src/server/net/outbox.ts';
@@ -22,7 +22,7 @@ export class RealRegion implements RegionData {
   private readonly process: SimulatedProcess;
   private readonly data: DataRig;
   private readonly outbox: Outbox;
-  private readonly words: RegionWords;
+  private readonly words: SharedRegionState;
   private shards: ShardRange;
   private cutter: EntryCutter | null = null;
 

@@ -7,7 +7,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { DoorPath } from '../../../src/embedded/join/door-path.ts';
+import { IpcPath } from '../../../src/embedded/join/ipc-path.ts';
 import { lockFile } from '../../../src/env/file-lock.ts';
 import { changeRights, systemFiles } from '../../../src/env/files.ts';
 
@@ -49,7 +49,7 @@ describe.runIf(process.platform === 'linux')('the target of a link keeps its rig
   });
 
   test('in place of the door', async () => {
-    const [door, listener] = [new DoorPath({ dir, name: 'data' }), net.createServer()];
+    const [door, listener] = [new IpcPath({ dir, name: 'data' }), net.createServer()];
     onTestFinished(() => void listener.close(() => door.close()));
     plantAfterListen();
     await expect(door.listen(listener)).rejects.toThrow(REFUSED);

@@ -8,7 +8,7 @@ import { refuseGrowth } from '../../support/shared-buffers.ts';
  */
 export function poolOfOneSegment(bytes: number): PoolMemory {
   const memory = createPoolMemory(2 * bytes);
-  PagePool.of(memory).hasRoomForLogs(1, bytes / PAGE_BYTES);
+  PagePool.of(memory).hasCapacityForLogs(1, bytes / PAGE_BYTES);
   refuseGrowth(memory);
   return memory;
 }

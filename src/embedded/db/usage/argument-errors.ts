@@ -11,7 +11,7 @@ export function usageError(method: string, problem: string, usage: string): Erro
 }
 
 /** Throws if a handwritten method, such as `multi`, received extra arguments (`surplus`) after its last parameter. */
-export function refuseSurplus(surplus: readonly unknown[], method: string, usage: string): void {
+export function rejectExtraArguments(surplus: readonly unknown[], method: string, usage: string): void {
   if (surplus.some((value) => value !== undefined)) throw usageError(method, surplusProblem(surplus), usage);
 }
 

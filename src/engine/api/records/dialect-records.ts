@@ -54,7 +54,7 @@ export function isStockPayload(name: string, arg: number, firstByte: number): bo
 }
 
 /** Converts the last staged record to the dialect. The record's change must already have been applied in `ks`. */
-export function putInDialect(staged: StagedRecords, ks: Keyspace, dialect: Dialect): void {
+export function convertToDialect(staged: StagedRecords, ks: Keyspace, dialect: Dialect): void {
   const last = staged.count - 1;
   reader.read(staged.out.buf, staged.startOf(last), staged.out.pos, args);
   const name = args.text(0).toUpperCase();

@@ -6,7 +6,7 @@
  * a lookup is therefore not considered to have made a partial change (rule "half a change ends the process").
  */
 
-import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../../storage/keyspace/key-events.ts';
+import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -50,7 +50,7 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   if (ctx.listening !== 0) {
     ks.key(h);
-    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.expired);
+    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.expired);
   }
   ks.remove(db, h);
   ks.arena.mutations = mutations;

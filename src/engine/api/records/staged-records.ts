@@ -1,6 +1,6 @@
 /** Holds the records of one operation until it publishes them. */
 
-import { isGranted } from '../../../../native-free-shm/system-room.ts';
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 
@@ -32,7 +32,7 @@ export class StagedRecords {
 
   /** Reserves buffer space for `bytes` more bytes. Returns false if the allocation fails. */
   reserve(bytes: number): boolean {
-    return isGranted(() => this.out.reserve(bytes));
+    return tryAllocate(() => this.out.reserve(bytes));
   }
 
   /**

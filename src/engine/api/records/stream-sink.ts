@@ -1,12 +1,12 @@
 /** Writes the records of each operation to the replication stream, as a transaction if there are several. */
 
-import { hasRoomForBuffers } from '../../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
-import { isStockPayload, mayBeForeign, putInDialect } from './dialect-records.ts';
+import { isStockPayload, mayBeForeign, convertToDialect } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { StagedRecords } from './staged-records.ts';
@@ -19,7 +19,7 @@ const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
  */
 const COPIED_BYTES = 2 ** 20;
 /** Up to this many staged bytes, `hasCapacity` does not check the available system memory. */
-const MAX_UNASKED_BYTES = 4 * 2 ** 20;
+const MAX_UNCHECKED_BYTES = 4 * 2 ** 20;
 
 /**
  * Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at
@@ -94,7 +94,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   override publish(ctx: Operation): false {
     const { log, only } = this;
     if (only === null && this.staged.count === 0) {
-      if (log.follows) log.putOwed();
+      if (log.follows) log.appendPendingCommand();
       return false;
     }
     log.begin();
@@ -137,10 +137,10 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * oldest bytes.
    */
   override hasCapacity(_shard: number, bytes: number, isEstimate: boolean): boolean {
-    if (this.staged.out.pos + bytes <= MAX_UNASKED_BYTES || !this.wants()) return true;
+    if (this.staged.out.pos + bytes <= MAX_UNCHECKED_BYTES || !this.wants()) return true;
     // Reserve the staging buffer only for EXEC and scripts, whose records are always staged. A single command is often
     // not staged at all.
-    return isEstimate ? this.staged.reserve(bytes) : hasRoomForBuffers(2 * bytes);
+    return isEstimate ? this.staged.reserve(bytes) : canAllocateBuffers(2 * bytes);
   }
 
   override isBehind(): boolean {
@@ -183,6 +183,6 @@ export class StreamSink extends RecordSink implements RecordWriter {
   }
 
   private endArgument(): void {
-    if (++this.written === this.argc && this.mayBeForeign) putInDialect(this.staged, this.ks!, this.log.dialect);
+    if (++this.written === this.argc && this.mayBeForeign) convertToDialect(this.staged, this.ks!, this.log.dialect);
   }
 }

@@ -20,7 +20,7 @@ export class DurabilityRules {
   /** Some rule has the policy `always`. */
   readonly hasAlways: boolean;
   /** Some rule has a policy that syncs: `everysec` or `always`. */
-  readonly promises: boolean;
+  readonly hasSyncingRule: boolean;
   /** Some rule applies to a database, so MOVE can change the policy of a key. */
   readonly hasDatabases: boolean;
   private readonly rules: Rule[] = [];
@@ -33,7 +33,7 @@ export class DurabilityRules {
     }
     this.hasNone = this.rules.some(({ policy }) => policy === POLICY.none);
     this.hasAlways = this.rules.some(({ policy }) => policy === POLICY.always);
-    this.promises = this.rules.some(({ policy }) => policy !== POLICY.none);
+    this.hasSyncingRule = this.rules.some(({ policy }) => policy !== POLICY.none);
     this.hasDatabases = this.rules.some(({ keys }) => keys.db >= 0);
   }
 

@@ -7,7 +7,7 @@ export interface FeatureRequests {}
 export type AcceptorRequest = CoreRequest | FeatureRequests[keyof FeatureRequests];
 
 /** The client that waits for the reply to a request. */
-export interface Asker {
+export interface Requester {
   worker: number;
   session: number;
 }
@@ -24,7 +24,7 @@ export type CoreRequest =
   | { kind: 'reload'; loadsAof: boolean }
   /** Runs DEBUG SHUFFLE-CLIENTS. */
   | { kind: 'shuffle-clients' }
-  | { kind: 'save'; how: SaveHow }
+  | { kind: 'save'; how: SaveMode }
   /** CONFIG SET has changed port, tls-port or bind. */
   | { kind: 'listen' }
   /** CONFIG SET has changed the number of workers, and possibly also the settings that `listen` covers. */
@@ -53,4 +53,4 @@ export interface ShutdownRequest {
 }
 
 /** The command that made the request: SAVE, BGSAVE, BGSAVE SCHEDULE, BGSAVE CANCEL or BGREWRITEAOF. */
-export type SaveHow = 'save' | 'bgsave' | 'schedule' | 'cancel' | 'rewrite';
+export type SaveMode = 'save' | 'bgsave' | 'schedule' | 'cancel' | 'rewrite';

@@ -78,8 +78,8 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
   chosenNetBytes: number;
   sampledMicros: number;
   sampledNetBytes: number;
-  dearest: HotKey[];
-  busiest: HotKey[];
+  topByTime: HotKey[];
+  topByTraffic: HotKey[];
 }
 
 /** One worker's access to the HOTKEYS tracking, whose state and table are in shared memory. */
@@ -180,8 +180,8 @@ export class HotKeys {
       chosenNetBytes: this.total(CHOSEN + METRIC.netBytes),
       sampledMicros: this.total(SAMPLED + METRIC.micros),
       sampledNetBytes: this.total(SAMPLED + METRIC.netBytes),
-      dearest: byTime ? table.top(count, METRIC.micros) : [],
-      busiest: byTraffic ? table.top(count, METRIC.netBytes) : [],
+      topByTime: byTime ? table.top(count, METRIC.micros) : [],
+      topByTraffic: byTraffic ? table.top(count, METRIC.netBytes) : [],
     };
   }
 

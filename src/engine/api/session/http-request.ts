@@ -23,7 +23,7 @@ export function isHttpRequest(args: Args): boolean {
  * Closes the connection without a reply and without running its remaining commands. Logs a security warning, at most
  * once a minute.
  */
-export function turnAway(session: Session): void {
+export function closeAsAttack(session: Session): void {
   session.closeAfterReply = true;
   session.replyMode = REPLY_MODE.off;
   if (session.nowMs < quietUntilMs) return;

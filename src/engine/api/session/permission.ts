@@ -1,6 +1,6 @@
 /** Decides whether a user may run a command with given arguments. */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { type Args, MAX_TEXT_BYTES } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CATEGORIES } from '../../acl/categories.ts';

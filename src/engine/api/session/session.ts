@@ -262,7 +262,7 @@ export class Session implements Listener {
    * Clears the CLIENT ONCE state after a command has replied, unless the command only prepares a transaction that EXEC
    * will run.
    */
-  useUpOnce(command: CommandInfo | null): void {
+  consumeOnce(command: CommandInfo | null): void {
     const duringMulti = command?.spec.duringMulti;
     if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
   }

@@ -12,7 +12,7 @@
  */
 
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
-import { newArray, newBuffer, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
+import { newArray, newBuffer, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
@@ -89,7 +89,7 @@ export class Transaction {
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
-    requireRoomToGrow(this.bytes, length + QUEUED_BYTES);
+    requireMemoryToGrow(this.bytes, length + QUEUED_BYTES);
     const at = this.allocate(length);
     const chunk = this.chunks[this.chunks.length - 1];
     if (length > MAX_VIEW_COPY) args.buf.copy(chunk, at, base, base + length);

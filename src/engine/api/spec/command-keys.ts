@@ -1,6 +1,6 @@
 /** Finds the key arguments of a command by its key specs. */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { CommandInfo } from './command-info.ts';
@@ -33,7 +33,7 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   if (spec.find.kind === 'unknown') return found;
   let first = spec.begin;
   if (spec.keyword !== undefined) {
-    first = behindKeyword(args, first, spec.keyword.toLowerCase());
+    first = indexAfterKeyword(args, first, spec.keyword.toLowerCase());
     if (first < 0) return found;
   }
   let last: number;
@@ -59,7 +59,7 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
  * Returns the index of the argument after the keyword, or -1. The search starts at `begin`, and goes backwards if that
  * is negative.
  */
-function behindKeyword(args: Args, begin: number, lowerAscii: string): number {
+function indexAfterKeyword(args: Args, begin: number, lowerAscii: string): number {
   const last = args.count - 2;
   if (begin > 0) {
     for (let i = begin; i <= last; i++) if (args.equalsIgnoreCase(i, lowerAscii)) return i + 1;

@@ -11,9 +11,9 @@ export function isSecretArgument(command: CommandInfo, args: Args, arg: number):
     case 'auth':
       return arg >= 1;
     case 'hello':
-      return isBehind(args, arg, 'auth', 2, 2);
+      return followsOption(args, arg, 'auth', 2, 2);
     case 'migrate':
-      return isBehind(args, arg, 'auth', 6, 1) || isBehind(args, arg, 'auth2', 6, 2);
+      return followsOption(args, arg, 'auth', 6, 1) || followsOption(args, arg, 'auth2', 6, 2);
     case 'config|set':
       return (
         arg >= 3 && arg % 2 === 1 && isSecretSetting(args.textPrefix(arg - 1, MAX_SETTING_NAME_BYTES).toLowerCase())
@@ -34,7 +34,7 @@ export function isSecretArgument(command: CommandInfo, args: Args, arg: number):
  * Returns true if argument `arg` is among the `count` arguments that follow the option `word`. The option is searched
  * for at index `first` or later.
  */
-function isBehind(args: Args, arg: number, word: string, first: number, count: number): boolean {
+function followsOption(args: Args, arg: number, word: string, first: number, count: number): boolean {
   for (let i = Math.max(first, arg - count); i < arg; i++) if (args.equalsIgnoreCase(i, word)) return true;
   return false;
 }

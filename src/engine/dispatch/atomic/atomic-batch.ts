@@ -43,7 +43,7 @@ export class AtomicBatch {
   readonly latched: Int32Array;
   latchedCount = 0;
   /** True if `runNested` rejected a write to a locked key. A script that can be undone then rolls back and waits. */
-  hasMetLock = false;
+  hitLockedKey = false;
   /** The pub/sub messages that a transaction defers until its commit, or null if commits cannot fail. */
   messages: TransactionMessages | null = null;
   /** The value of this thread's COUNTER.changes when the batch began. */
@@ -112,7 +112,7 @@ export class AtomicBatch {
     const result = executor.acquire(writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
-    for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.giveWay();
+    for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.yieldToBlockedClients();
     const now = executor.enterShards();
     if (executor.isAhead && executor.waitsForTime(writes, now)) {
       executor.latching.release();
@@ -173,8 +173,8 @@ export class AtomicBatch {
     ctx.beginNextOfBatch(args, db, noTouch);
     // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
-    this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
-    if (this.hasMetLock) reply.error(KEY_IS_MOVING);
+    this.hitLockedKey = this.hasLocks && executor.locks.blocksCommand(command, args);
+    if (this.hitLockedKey) reply.error(KEY_IS_MOVING);
     else executor.runCommand(command, args, reply);
     return DONE;
   }

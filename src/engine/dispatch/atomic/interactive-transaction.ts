@@ -19,7 +19,7 @@ import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
-import { type GateFacts, refuseByForm, refuseByState } from '../gate.ts';
+import { type GateFacts, validateRequest, refuseByState } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';
@@ -115,7 +115,7 @@ export class InteractiveTransaction implements OpenTransaction {
     const { executor } = deps;
     const command = known === null ? executor.commands.lookup(args) : withHandlers(known);
     reply.rewind(0);
-    const refusal = refuseByForm(session, command, args) ?? this.refuse(command!, db);
+    const refusal = validateRequest(session, command, args) ?? this.refuse(command!, db);
     if (refusal !== null) {
       reply.error(refusal);
       return deps.calls.countRejection(command, reply, 0);
@@ -127,7 +127,7 @@ export class InteractiveTransaction implements OpenTransaction {
     deps.runCommand(session, command!, args, reply);
     // The client reads the reply before the latches are released, so long values must be copied now.
     if (executor.large.active) executor.finishLarge(reply, 0, command!, true);
-    if (reply.isCut || reply.pos > reply.max) this.abort(REPLY_TOO_LARGE);
+    if (reply.isTruncated || reply.pos > reply.max) this.abort(REPLY_TOO_LARGE);
     if (mayWrite && this.usedBytes > this.maxBytes) this.abort(TOO_LARGE);
   }
 

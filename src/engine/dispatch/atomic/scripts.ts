@@ -68,7 +68,7 @@ const SHA_DIGITS = 40;
 const NEWLINE = 10;
 
 /** A script or function to run. */
-interface Called {
+interface ScriptCall {
   /** The SHA1 of a script, or the name of a function. */
   name: string;
   isFunction: boolean;
@@ -91,7 +91,7 @@ function formOf({ spec: { name } }: Command): CallForm {
   return { isFunction: name.startsWith('fcall'), isSha: name.startsWith('evalsha'), readsOnly: name.endsWith('_ro') };
 }
 
-function declaredSlot({ keys }: Called, { buf, starts, ends }: Args): number {
+function declaredSlot({ keys }: ScriptCall, { buf, starts, ends }: Args): number {
   return keys === 0 ? -1 : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
 }
 
@@ -121,7 +121,7 @@ export class Scripts implements ScriptHost {
   whileRunning: () => void = () => {};
   // These fields describe the running script.
   private session: Session | null = null;
-  private called: Called | null = null;
+  private called: ScriptCall | null = null;
   private calledArgs: Args | null = null;
   /** True if the data may be stale, so that only commands with the flag `stale` may run. */
   private isStale = false;
@@ -187,7 +187,7 @@ export class Scripts implements ScriptHost {
     }
     const hasAllLatches = atomicBatch.latchedCount === ctx.spaces.length;
     this.undoable = !hasAllLatches || mayMeetLock;
-    atomicBatch.hasMetLock = false;
+    atomicBatch.hitLockedKey = false;
     if (this.undoable) this.batchUndo.begin();
     const mark = reply.mark();
     const changes = ctx.counters[COUNTER.changes];
@@ -196,7 +196,7 @@ export class Scripts implements ScriptHost {
       reply.rewind(mark);
       this.batchUndo.undo();
       ctx.counters[COUNTER.changes] = changes;
-      if (hasAllLatches || atomicBatch.hasMetLock) return atomicBatch.waitForLocks();
+      if (hasAllLatches || atomicBatch.hitLockedKey) return atomicBatch.waitForLocks();
       atomicBatch.releaseLatches();
       this.remember(called.name);
       this.counters[COUNTER.scriptsTakenBack]++;
@@ -219,7 +219,7 @@ export class Scripts implements ScriptHost {
     this.execute(session, called, args, reply);
   }
 
-  private collect(called: Called, args: Args): void {
+  private collect(called: ScriptCall, args: Args): void {
     const { atomicBatch, undeclared } = this;
     const { shards } = this.executor.ctx;
     atomicBatch.beginCollecting();
@@ -235,7 +235,7 @@ export class Scripts implements ScriptHost {
    * below 14 %, so such scripts would rarely run in parallel anyway. Job queue scripts, for example, declare a dozen
    * keys.
    */
-  private collectDeclared({ keys, mayWrite }: Called, args: Args): boolean {
+  private collectDeclared({ keys, mayWrite }: ScriptCall, args: Args): boolean {
     const { atomicBatch } = this;
     const { shards } = this.executor.ctx;
     let collected = 0;
@@ -253,7 +253,7 @@ export class Scripts implements ScriptHost {
 
   // ---- look-up
 
-  private resolve(command: Command, args: Args): Called | string {
+  private resolve(command: Command, args: Args): ScriptCall | string {
     const { isFunction, isSha, readsOnly } = (this.forms[command.id] ??= formOf(command));
     const known = isFunction ? this.runtime.libraries.prepare(args, 1) : null;
     if (typeof known === 'string') return known;
@@ -266,12 +266,12 @@ export class Scripts implements ScriptHost {
     return isSha ? this.resolveSha(args, keys, readsOnly) : this.resolveSource(args, keys, readsOnly);
   }
 
-  private resolveSha(args: Args, keys: number, readsOnly: boolean): Called | string {
+  private resolveSha(args: Args, keys: number, readsOnly: boolean): ScriptCall | string {
     const sha = this.shasByDigits.of(args, 1);
     return this.checkHeader(sha, this.runtime.prepare(sha) ?? NO_SUCH_SCRIPT, keys, readsOnly);
   }
 
-  private resolveSource(args: Args, keys: number, readsOnly: boolean): Called | string {
+  private resolveSource(args: Args, keys: number, readsOnly: boolean): ScriptCall | string {
     const { buf, starts, ends } = args;
     const sha = this.shasBySource.of(args, 1);
     const header = this.runtime.prepare(sha) ?? this.add(sha, buf.subarray(starts[1], ends[1]));
@@ -292,7 +292,7 @@ export class Scripts implements ScriptHost {
     });
   }
 
-  private checkHeader(sha: string, header: ScriptHeader | string, keys: number, readsOnly: boolean): Called | string {
+  private checkHeader(sha: string, header: ScriptHeader | string, keys: number, readsOnly: boolean): ScriptCall | string {
     if (typeof header === 'string') return header;
     if (!header.exists) {
       const staleRefusal = refuseStale(0, this.stateBits());
@@ -309,7 +309,7 @@ export class Scripts implements ScriptHost {
     keys: number;
     flags: readonly string[];
     readsOnly: boolean;
-  }): Called | string {
+  }): ScriptCall | string {
     const { flags, name, isFunction, keys } = asked;
     const mayWrite = !flags.includes('no-writes');
     const ignoresMemory = flags.includes('allow-oom') || !mayWrite;
@@ -330,7 +330,7 @@ export class Scripts implements ScriptHost {
    * Tracks all declared keys for client-side caching. As in Redis, a script that read any key counts as having read all
    * keys that it declares. Undeclared keys that it read are tracked as well.
    */
-  private trackDeclared(called: Called, args: Args): void {
+  private trackDeclared(called: ScriptCall, args: Args): void {
     const { executor } = this;
     for (let arg = FIRST_KEY; arg < FIRST_KEY + called.keys; arg++) {
       const shard = executor.router.locateAhead(args, arg);
@@ -341,7 +341,7 @@ export class Scripts implements ScriptHost {
 
   // ---- the run
 
-  private execute(session: Session, called: Called, args: Args, reply: ReplyWriter): void {
+  private execute(session: Session, called: ScriptCall, args: Args, reply: ReplyWriter): void {
     const { executor, server } = this;
     const { ctx } = executor;
     const { db } = session;
@@ -377,7 +377,7 @@ export class Scripts implements ScriptHost {
     reply.error(this.errorOf(engine, called, outcome));
   }
 
-  private errorOf(engine: ScriptEngine, called: Called, outcome: number): string {
+  private errorOf(engine: ScriptEngine, called: ScriptCall, outcome: number): string {
     const { text, line: at } = engine.failure;
     const chunk = called.isFunction ? 'user_function' : 'user_script';
     const message = outcome === OUTCOME.failed ? text : KILLED;
@@ -390,7 +390,7 @@ export class Scripts implements ScriptHost {
    * Returns the number of the last source line with a tail call (`return redis.call(…)`), or 0. Used for error
    * messages, because the script engine has no line number for a tail call.
    */
-  private lineOfTailCall({ isFunction, name }: Called): number {
+  private lineOfTailCall({ isFunction, name }: ScriptCall): number {
     const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
     if (source === undefined) return 0;
     const start = Math.max(source.length - MAX_SEARCHED_BYTES, 0);
@@ -453,7 +453,7 @@ export class Scripts implements ScriptHost {
       outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
     }
-    if (atomicBatch.hasMetLock && this.undoable) return false;
+    if (atomicBatch.hitLockedKey && this.undoable) return false;
     // The script reads the reply now, so it must be complete.
     if (executor.large.active) executor.large.finish(reply, pinned);
     return true;

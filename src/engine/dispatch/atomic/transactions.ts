@@ -66,7 +66,7 @@ interface Gap {
 
 class ReplyWithGaps implements SplicedReply {
   private readonly executor: Executor;
-  private readonly pieces: Buffer[];
+  private readonly fragments: Buffer[];
   private readonly gaps: Gap[];
   private readonly shards: readonly number[];
   private readonly changed: readonly number[];
@@ -79,13 +79,13 @@ class ReplyWithGaps implements SplicedReply {
    */
   constructor(
     executor: Executor,
-    pieces: Buffer[],
+    fragments: Buffer[],
     gaps: Gap[],
     shards: readonly number[],
     changed: readonly number[],
   ) {
     this.executor = executor;
-    this.pieces = pieces;
+    this.fragments = fragments;
     this.gaps = gaps;
     this.shards = shards;
     this.changed = changed;
@@ -116,7 +116,7 @@ class ReplyWithGaps implements SplicedReply {
     const isLost = this.shards.length > 0 && this.failures !== this.executor.batch.replies?.failures;
     return isLost
       ? this.executor.batch.replies!.unknownOutcome
-      : Buffer.concat(this.pieces.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
+      : Buffer.concat(this.fragments.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
   }
 }
 
@@ -194,7 +194,7 @@ export class Transactions {
     modes?.begin(session, exec, null);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, gateBits, attempt);
     if (outcome !== DONE) return outcome;
-    if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
+    if (atomicBatch.hasLocks && executor.locks.blocksTransaction(transaction)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
     // The null reply reveals that a watched key has changed, so it must wait until that change is durable.
@@ -216,7 +216,7 @@ export class Transactions {
       if (!atomicBatch.end(reply, exec, mark)) this.changed = [];
       session.applyDeferredSettings();
       // A truncated reply closes the connection, so there is no need to wait for the gaps to be filled.
-      if (this.gaps.length > 0 && !reply.isCut) this.detachReply(session, mark);
+      if (this.gaps.length > 0 && !reply.isTruncated) this.detachReply(session, mark);
       else executor.batch.written.addElements(mark, this.changed);
     }
     modes?.endTransaction();
@@ -315,9 +315,9 @@ export class Transactions {
     const { reply, executor, changed } = this;
     const gaps = this.gaps.splice(0);
     const edges = [mark, ...gaps.map(({ position }) => position), reply.pos];
-    const pieces = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
+    const fragments = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
     reply.rewind(mark);
     const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
-    session.spliced = new ReplyWithGaps(executor, pieces, gaps, shards, changed);
+    session.spliced = new ReplyWithGaps(executor, fragments, gaps, shards, changed);
   }
 }

@@ -87,7 +87,7 @@ export class Watches implements WatchedKeys {
   endLatched(session: Session): void {
     const { watched } = session;
     this.forget(session);
-    if (watched.length > MAX_LATCHED) this.cleanup.addInUnit(this.remove(watched));
+    if (watched.length > MAX_LATCHED) this.cleanup.addDuringOperation(this.remove(watched));
     else for (const { shard, watch } of watched) this.tables[shard].unwatch(watch);
   }
 

@@ -67,7 +67,7 @@ function maxBlocksPerStep(arena: Arena): number {
  */
 export class ActiveDefrag {
   /** The share of this thread's time that the passes get now, in percent. It is 0 if there is nothing to do. */
-  private effort = 0;
+  private cpuPercent = 0;
   private readonly deps: ActiveDefragDeps;
   /** The passes in progress, by shard. The first entry runs the next step. */
   private readonly runs = new Map<number, Run>();
@@ -87,8 +87,8 @@ export class ActiveDefrag {
   /**
    * Returns the tick interval that gives the passes their share of CPU time, or `idleIntervalMs` if there is no work.
    */
-  intervalMs(restingMs: number): number {
-    return this.effort === 0 ? restingMs : (TICK_MS * 100) / this.effort;
+  intervalMs(idleIntervalMs: number): number {
+    return this.cpuPercent === 0 ? idleIntervalMs : (TICK_MS * 100) / this.cpuPercent;
   }
 
   /**
@@ -98,7 +98,7 @@ export class ActiveDefrag {
   tick(): boolean {
     const { counters, uptimeMs } = this.deps;
     const beganMs = uptimeMs();
-    const activeMs = this.effort === 0 ? 0 : beganMs - this.lastTickMs;
+    const activeMs = this.cpuPercent === 0 ? 0 : beganMs - this.lastTickMs;
     this.lastTickMs = beganMs;
     this.plan();
     const hasWork = this.runs.size > 0;
@@ -110,10 +110,10 @@ export class ActiveDefrag {
       this.runs.set(run.shard, run);
       idleTurns = this.tryStep(run) ? 0 : idleTurns + 1;
     }
-    this.effort = this.neededEffort();
-    counters[COUNTER.defragEffort] = this.effort;
+    this.cpuPercent = this.neededCpuPercent();
+    counters[COUNTER.defragEffort] = this.cpuPercent;
     counters[COUNTER.defragTotalMs] += activeMs;
-    counters[COUNTER.defragCurrentMs] = this.effort === 0 ? 0 : counters[COUNTER.defragCurrentMs] + activeMs;
+    counters[COUNTER.defragCurrentMs] = this.cpuPercent === 0 ? 0 : counters[COUNTER.defragCurrentMs] + activeMs;
     return hasWork;
   }
 
@@ -159,7 +159,7 @@ export class ActiveDefrag {
    * Returns the CPU percentage for the most fragmented shard whose pass can continue. As in Redis, it is interpolated
    * linearly between the lower and upper thresholds.
    */
-  private neededEffort(): number {
+  private neededCpuPercent(): number {
     let percent = -1;
     for (const run of this.runs.values()) if (this.mayMove(run.shard)) percent = Math.max(percent, run.percent);
     if (percent < 0) return 0;

@@ -15,10 +15,10 @@
 
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
-import { LIFE_EVENT } from '../../../storage/keyspace/key-events.ts';
+import { LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
-import { FREE_WORK, type Room, type ShardLimits } from '../../api/budget.ts';
+import { FREE_WORK, type MemoryAvailability, type ShardLimits } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import type { MemoryRules } from '../../api/rules/memory-rules.ts';
@@ -34,7 +34,7 @@ const SPARE_SHARE = 1024;
 /** The number of blocks freed between two checks of the used memory. */
 const STEPS = 64;
 /** The number of evictions after which the latch is released for other threads and the time limit is checked. */
-const EVICTIONS_PER_HOLD = 8;
+const EVICTIONS_PER_ACQUISITION = 8;
 /**
  * How long a write retries the busy latch of a shard whose deleted values it needs to free. After that, the write runs
  * even though the limit is exceeded.
@@ -55,7 +55,7 @@ const HELP_MS = 10;
  * would also back off while writes fill the memory.
  */
 const HARD_STEP_WORK = FREE_WORK / 8;
-const REST_FACTOR = 4;
+const BACKOFF_FACTOR = 4;
 /** The fraction of a memory limit that a single value may use. Tables and block size rounding need the rest. */
 const VALUE_SHARE = 15 / 16;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
@@ -86,7 +86,7 @@ export class Evictor implements ShardLimits {
    * Set by a feature with secondary indexes. Runs one step of indexing pending keys, and returns false if it could not.
    */
   indexSome: (() => boolean) | null = null;
-  private restsUntilMs = 0;
+  private backoffUntilMs = 0;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly budget: MemoryBudget;
@@ -162,13 +162,13 @@ export class Evictor implements ShardLimits {
   private helpIndexes(indexSome: () => boolean): void {
     if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
     const beganMs = this.uptimeMs();
-    if (beganMs < this.restsUntilMs) return;
+    if (beganMs < this.backoffUntilMs) return;
     do {
       this.ensureCapacity();
       if (!indexSome()) return;
       if (this.ctx.budget.work >= HARD_STEP_WORK) {
         const endMs = this.uptimeMs();
-        this.restsUntilMs = endMs + REST_FACTOR * (endMs - beganMs);
+        this.backoffUntilMs = endMs + BACKOFF_FACTOR * (endMs - beganMs);
         return;
       }
     } while (this.uptimeMs() < beganMs + HELP_MS && this.isBacklogTooLong());
@@ -228,15 +228,15 @@ export class Evictor implements ShardLimits {
     );
   }
 
-  roomFor(rule: number): Room {
+  roomFor(rule: number): MemoryAvailability {
     const { budget } = this;
     if (!budget.isLimited) return 'now';
     if (!this.evictsOnReplica && (this.ctx.process![PROCESS.state] & STATE.replica) !== 0)
       return budget.isContainerFull() ? 'none' : 'now';
     this.followRules(false);
-    const general = budget.isContainerFull() || this.isFarOver(budget) ? this.roomAfterEviction(budget) : 'now';
+    const general = budget.isContainerFull() || this.isFarOver(budget) ? this.capacityAfterEviction(budget) : 'now';
     const limit = rule < 0 ? undefined : budget.rules.limits[rule];
-    const own = limit !== undefined && this.isFarOver(limit) ? this.roomAfterEviction(limit) : 'now';
+    const own = limit !== undefined && this.isFarOver(limit) ? this.capacityAfterEviction(limit) : 'now';
     return general === 'none' || own === 'now' ? general : own;
   }
 
@@ -244,7 +244,7 @@ export class Evictor implements ShardLimits {
     return limit.maxBytes !== 0 && limit.isExceeded(-limit.maxBytes * DERIVED_SHARE);
   }
 
-  private roomAfterEviction(limit: MemoryLimit): Room {
+  private capacityAfterEviction(limit: MemoryLimit): MemoryAvailability {
     if (this.ctx.spaces.some((ks) => ks.hasDropped)) return 'soon';
     // A transaction cannot wait for evictions, so it may continue until it reaches twice the limit.
     return limit.canEvict && !(this.ctx.isBatch && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
@@ -257,7 +257,7 @@ export class Evictor implements ShardLimits {
       if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys);
       if (outcome === NOTHING) limit.canEvict = false;
       if (outcome === NOTHING) return;
-      const isPause = hasFreed || evictions % EVICTIONS_PER_HOLD === 0;
+      const isPause = hasFreed || evictions % EVICTIONS_PER_ACQUISITION === 0;
       if (isPause) this.leave();
       if (outcome === BUSY || (isPause && this.uptimeMs() > endMs)) {
         this.isBehind = true;
@@ -361,7 +361,7 @@ export class Evictor implements ShardLimits {
     record.argText('DEL');
     record.arg(ks.kBuf, ks.kStart, ks.kEnd);
     ks.key(h);
-    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.evicted);
+    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.evicted);
     const isIndexed = db === 0 && ks.index?.followsType(ks.typeOf(h)) === true;
     const indexedKey = isIndexed ? Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd)) : null;
     ks.remove(db, h);

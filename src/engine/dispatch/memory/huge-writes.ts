@@ -6,7 +6,7 @@
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { PAGE_BYTES } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { DiscardPages } from '../../../../native-free-shm/memory/page-pool.ts';
-import { PURGE_STEP_BYTES } from '../../../../native-free-shm/memory/pool-keeper.ts';
+import { PURGE_STEP_BYTES } from '../../../../native-free-shm/memory/pool-maintainer.ts';
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -52,7 +52,7 @@ export class HugeWrites {
     const block = h === 0 || space.typeOf(h) !== TYPE_STRING ? 0 : space.largeBlock(h);
     // A block with a note in the copy-on-write store was allocated after the snapshot began, or has already been
     // copied.
-    if (block === 0 || snapshots[shard].noteOf(block) !== 0) return;
+    if (block === 0 || snapshots[shard].entryOf(block) !== 0) return;
     const bytes = space.arena.blockBytes(block);
     if (bytes >= MIN_HUGE_VALUE_BYTES) snapshots[shard].requestCapacity(bytes);
   }

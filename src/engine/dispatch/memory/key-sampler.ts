@@ -40,7 +40,7 @@ export class KeySampler {
   /** The number of keys sampled since an evictable key was last found. */
   private missed = 0;
   /** True once a sample has contained a key that is never evicted. From then on, samples are filtered by `search`. */
-  private hasMetKept = false;
+  private hasSeenProtectedKey = false;
 
   constructor(ctx: CommandContext, own: RuleLimit | null) {
     this.ctx = ctx;
@@ -77,7 +77,7 @@ export class KeySampler {
       const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
       if (keys === 0) continue;
       const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
-      const count = hasRules || this.hasMetKept ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
+      const count = hasRules || this.hasSeenProtectedKey ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
       if (count > 0) this.missed = 0;
       found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
       this.load(ks, count);
@@ -133,7 +133,7 @@ export class KeySampler {
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
     ks.key(h);
-    if (this.isKept(ks, db, h)) return false;
+    if (this.isProtected(ks, db, h)) return false;
     if (rules.limits.length === 0) return true;
     const limit = rules.limitOf(db, ks.kBuf, ks.kStart, ks.kEnd);
     if (this.own !== null) return limit === this.own;
@@ -145,15 +145,15 @@ export class KeySampler {
    * Returns true if the key that `ks.key` has loaded must never be evicted. For example, evicting a CLIENT ONCE session
    * could let a request run twice, and evicting a history would make its key return wrong past values.
    */
-  private isKept(ks: Keyspace, db: number, h: number): boolean {
+  private isProtected(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;
-    const isKept =
+    const isProtected =
       isSessionKey(kBuf, kStart, kEnd) ||
       isMarkerKey(kBuf, kStart, kEnd) ||
       this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd) ||
       this.ctx.isHidden(ks, h);
-    this.hasMetKept ||= isKept;
-    return isKept;
+    this.hasSeenProtectedKey ||= isProtected;
+    return isProtected;
   }
 
   /** Returns true if the key was used since it was sampled. Then it becomes a candidate again with its new score. */

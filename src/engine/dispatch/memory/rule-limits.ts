@@ -3,7 +3,7 @@
  * one instance per thread.
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';

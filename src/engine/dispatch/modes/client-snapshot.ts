@@ -113,7 +113,7 @@ export class ClientSnapshot implements ReadView {
     if (copy === null) return true;
     for (let i = 0; i < STEPS_AT_ONCE; i++) if (this.step(copy, db, key)) return true;
     this.isCopying = this.owner.isPreparing = true;
-    this.readViews.cleanup.addInUnit(this.copyRest(copy, shard, db, Buffer.from(key)));
+    this.readViews.cleanup.addDuringOperation(this.copyRest(copy, shard, db, Buffer.from(key)));
     return false;
   }
 
@@ -183,7 +183,7 @@ export class ClientSnapshot implements ReadView {
       const isFree = latch.tryAcquire();
       const isDone = isFree && !this.endIn(shard);
       if (isFree) latch.release();
-      if (!isDone) cleanup.addInUnit(this.endLater(shard));
+      if (!isDone) cleanup.addDuringOperation(this.endLater(shard));
     }
     this.readViews.forget(this, this.owner);
   }

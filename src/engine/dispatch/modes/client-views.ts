@@ -8,7 +8,7 @@ import type { ReadView, ReadViewOpener } from '../../api/session/read-view.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { Executor } from '../executor.ts';
 import { ClientSnapshot } from './client-snapshot.ts';
-import { HistoryMoment } from './history-moment.ts';
+import { HistoryView } from './history-view.ts';
 import { type CopyOwner, OldCopies } from './old-copies.ts';
 
 const BLOCKS_PER_STEP = 64;
@@ -63,7 +63,7 @@ export class ClientViews implements ReadViewOpener {
     // Advance the shards' time past `atMs`, so that no later change gets that timestamp (rule "time per shard").
     if (ctx.nowMs <= atMs)
       for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
-    const readView = new HistoryMoment(this, atMs);
+    const readView = new HistoryView(this, atMs);
     this.open.add(readView);
     return readView;
   }
@@ -101,7 +101,7 @@ export class ClientViews implements ReadViewOpener {
     this.oldCopies.trim(this.limitBytes / this.access.owners.inService);
     if (this.isFreeing || this.oldCopies.builder.values.objectsPending === 0) return;
     this.isFreeing = true;
-    this.cleanup.addInUnit(this.freeDropped());
+    this.cleanup.addDuringOperation(this.freeDropped());
   }
 
   *freeDropped(): Generator<boolean, void> {
@@ -112,7 +112,7 @@ export class ClientViews implements ReadViewOpener {
   /** Forgets a view that has closed, and drops its copies. */
   forget(readView: ReadView, owner: CopyOwner): void {
     owner.isPreparing = false;
-    if (owner.copies.size > 0) this.cleanup.addInUnit(this.dropCopies(readView, owner));
+    if (owner.copies.size > 0) this.cleanup.addDuringOperation(this.dropCopies(readView, owner));
     else this.open.delete(readView);
   }
 

@@ -7,7 +7,7 @@
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import { hashOfHandle } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
-import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
+import { type DetachedValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
 
 /** Copies smaller than LARGE_BYTES are cheap to recreate, so together they are limited to SMALL_COPIES_BYTES. */
 const LARGE_BYTES = 16 * 1024;
@@ -33,7 +33,7 @@ interface Copy {
 }
 
 /** Copies in LRU order, least recently used first, and their total size. */
-interface Shelf {
+interface LruList {
   readonly copies: Set<Copy>;
   bytes: number;
 }
@@ -52,8 +52,8 @@ export class OldCopies {
    * reads another copy through `ks`.
    */
   readonly builder: Keyspace;
-  private readonly small: Shelf = { copies: new Set(), bytes: 0 };
-  private readonly large: Shelf = { copies: new Set(), bytes: 0 };
+  private readonly small: LruList = { copies: new Set(), bytes: 0 };
+  private readonly large: LruList = { copies: new Set(), bytes: 0 };
   private made = 0;
 
   constructor(spaces: readonly Keyspace[]) {
@@ -65,7 +65,7 @@ export class OldCopies {
     this.builder = attach();
   }
 
-  private shelfOf(copy: Copy): Shelf {
+  private lruListOf(copy: Copy): LruList {
     return copy.bytes < LARGE_BYTES ? this.small : this.large;
   }
 
@@ -73,14 +73,14 @@ export class OldCopies {
   find(owner: CopyOwner, db: number, key: Buffer): number {
     const copy = owner.copies.get(nameOf(db, key));
     if (copy === undefined) return 0;
-    const { copies } = this.shelfOf(copy);
+    const { copies } = this.lruListOf(copy);
     copies.delete(copy);
     copies.add(copy);
     return copy.entry;
   }
 
   /** Adds a value built in `builder` to the cache, which takes ownership of it. Returns its entry. */
-  add(owner: CopyOwner, db: number, key: Buffer, value: LooseValue): number {
+  add(owner: CopyOwner, db: number, key: Buffer, value: DetachedValue): number {
     const { builder } = this;
     const { type, text, root, encoding, expiry } = value;
     requireCapacity(builder, key.length + (text?.length ?? 0));
@@ -98,15 +98,15 @@ export class OldCopies {
       bytes: builder.memoryOf(entry, MEMORY_SAMPLES) + OVERHEAD_BYTES,
     };
     owner.copies.set(copy.name, copy);
-    this.shelfOf(copy).copies.add(copy);
-    this.shelfOf(copy).bytes += copy.bytes;
+    this.lruListOf(copy).copies.add(copy);
+    this.lruListOf(copy).bytes += copy.bytes;
     return entry;
   }
 
   drop(copy: Copy): void {
     copy.owner.copies.delete(copy.name);
-    this.shelfOf(copy).copies.delete(copy);
-    this.shelfOf(copy).bytes -= copy.bytes;
+    this.lruListOf(copy).copies.delete(copy);
+    this.lruListOf(copy).bytes -= copy.bytes;
     this.builder.remove(0, copy.entry);
   }
 
@@ -128,13 +128,13 @@ export class OldCopies {
    * size.
    */
   trim(limitBytes: number): void {
-    this.trimShelf(this.small, SMALL_COPIES_BYTES);
-    this.trimShelf(this.large, limitBytes);
+    this.trimLruList(this.small, SMALL_COPIES_BYTES);
+    this.trimLruList(this.large, limitBytes);
   }
 
-  private trimShelf(shelf: Shelf, limitBytes: number): void {
-    for (const copy of shelf.copies) {
-      if (shelf.bytes <= limitBytes || shelf.copies.size === 1) return;
+  private trimLruList(list: LruList, limitBytes: number): void {
+    for (const copy of list.copies) {
+      if (list.bytes <= limitBytes || list.copies.size === 1) return;
       if (!copy.owner.isPreparing) this.drop(copy);
     }
   }

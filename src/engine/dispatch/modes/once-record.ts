@@ -118,7 +118,7 @@ export class OnceRecord {
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
     const fits = mayKeep && bytes <= Math.min(MAX_REPLY_BYTES, this.oldBytes + maxGrowth) && this.hasCapacity(bytes);
     if (fits && ctx.large.active) ctx.large.finish(reply);
-    const isKept = fits && !reply.isCut;
+    const isKept = fits && !reply.isTruncated;
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
     const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);
     const expiry = ctx.nowMs + this.session.server.settings.number('session-timeout') * 1000;

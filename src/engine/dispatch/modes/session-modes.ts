@@ -140,7 +140,7 @@ export class SessionModes {
   private needsLockedKey(): boolean {
     const { once, args, executor } = this;
     if (once !== null && executor.locks.isLocked(once.key, 0, once.key.length)) return true;
-    return args !== null && executor.locks.stopCommand(this.command, args);
+    return args !== null && executor.locks.blocksCommand(this.command, args);
   }
 
   private prepare(snapshot: ClientSnapshot): boolean {

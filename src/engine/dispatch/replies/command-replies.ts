@@ -41,7 +41,7 @@ export class CommandReplies {
 
   /** Applies CLIENT REPLY to the reply of a command that has run and is counted. */
   finish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
-    if (session.onceNumber !== 0) session.useUpOnce(command);
+    if (session.onceNumber !== 0) session.consumeOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     const { replies } = this.batch;
     if (replies !== null && (command.usesData || command.spec.showsStream)) replies.add(session, start, this.reply.pos);
@@ -60,7 +60,7 @@ export class CommandReplies {
     this.reply.error(error);
     if (command?.runsTransaction) session.leave();
     else if (session.multi !== null) session.multi.aborted = true;
-    session.useUpOnce(command);
+    session.consumeOnce(command);
     if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;
     this.calls.countRejection(command, this.reply, start);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);

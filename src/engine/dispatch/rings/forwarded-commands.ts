@@ -5,7 +5,7 @@
  *                     onReply ◄── REPLY ──── sendReply
  */
 
-import { hasRoomForBuffers } from '../../../../native-free-shm/system-room.ts';
+import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
@@ -70,7 +70,7 @@ export class ForwardedCommands {
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
     const { transport, executor, reads, counters } = this.deps;
     const bytes = forwardMessageBytes(args);
-    if (bytes > transport.maxMessageBytes(owner) || !hasRoomForBuffers(COPIES_PER_MESSAGE * bytes)) return false;
+    if (bytes > transport.maxMessageBytes(owner) || !canAllocateBuffers(COPIES_PER_MESSAGE * bytes)) return false;
     const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
     // Free this thread's copies of large values, because the owning worker makes its own.
@@ -99,8 +99,8 @@ export class ForwardedCommands {
     const mark = reply.mark();
     if (replyWrote(buf, start)) executor.batch.markWrite(command, mark);
     const bytesStart = replyBytesStart(buf, start);
-    if (bytesStart === end) reply.cut(1);
-    else reply.rawOrCut(buf, bytesStart, end);
+    if (bytesStart === end) reply.truncate(1);
+    else reply.rawOrTruncate(buf, bytesStart, end);
     replies.countAndFinish(session, command, mark);
     replies.complete(session, mark);
   }
@@ -112,7 +112,7 @@ export class ForwardedCommands {
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.deps;
     const { touched, touchedCount, shown, wrote } = executor.batch;
-    if (reply.isCut || !hasRoomForBuffers(COPIES_PER_MESSAGE * (reply.pos - start))) reply.rewind(start);
+    if (reply.isTruncated || !canAllocateBuffers(COPIES_PER_MESSAGE * (reply.pos - start))) reply.rewind(start);
     if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {
       reply.rewind(start);
       reply.error(REPLY_TOO_LONG);

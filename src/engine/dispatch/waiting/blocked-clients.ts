@@ -41,7 +41,7 @@ import { DeadlineQueue } from './deadline-queue.ts';
 
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 /** The maximum number of waiter queue entries removed per latch acquisition. */
-export const WAITERS_PER_PIECE = 8;
+export const WAITERS_PER_STEP = 8;
 /** How the reply begins if the client's user lost the right to run the command while it waited. */
 const DENIED = Buffer.from('-NOPERM');
 export const ROLE_CHANGED =
@@ -85,7 +85,7 @@ export class BlockedClients implements WaitingClients {
   /** When `expire` will be called, monotonic ms. */
   private scheduledMs = NEVER_MS;
   /** The blocked commands that wait for journal positions (`awaited`). */
-  private readonly asking = new Set<BlockedCommand>();
+  private readonly awaitingJournals = new Set<BlockedCommand>();
   private readonly cleanup: DeferredCleanup;
 
   constructor(parts: {
@@ -246,7 +246,7 @@ export class BlockedClients implements WaitingClients {
     session.park();
     this.clients.setFlag(session.record, CLIENT_FLAG.blocked, true);
     this.blocked.set(session.id, blocked);
-    if (awaited !== null) this.asking.add(blocked);
+    if (awaited !== null) this.awaitingJournals.add(blocked);
     if (deadlineMs === NEVER_MS) return;
     this.deadlines.add(blocked);
     this.reschedule();
@@ -287,11 +287,11 @@ export class BlockedClients implements WaitingClients {
 
   /** Unblocks the clients whose awaited journal positions are now durable. */
   checkJournals(): void {
-    if (this.asking.size === 0) return;
+    if (this.awaitingJournals.size === 0) return;
     this.endDurable();
-    if (this.asking.size === 0) return;
+    if (this.awaitingJournals.size === 0) return;
     // Request the syncs, and only then check durability again (rule "register, then check again").
-    for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.positions);
+    for (const { session, awaited } of this.awaitingJournals) this.awaitSync(session, awaited!.positions);
     this.endDurable();
   }
 
@@ -304,7 +304,7 @@ export class BlockedClients implements WaitingClients {
   }
 
   private endDurable(): void {
-    for (const blocked of this.asking) {
+    for (const blocked of this.awaitingJournals) {
       if (blocked.awaited!.areDurable() && this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
     }
   }
@@ -328,7 +328,7 @@ export class BlockedClients implements WaitingClients {
     if (blocked === null) return;
     session.blocked = null;
     this.deadlines.remove(blocked);
-    this.asking.delete(blocked);
+    this.awaitingJournals.delete(blocked);
     if (!this.claim(blocked)) return;
     this.forget(blocked);
   }
@@ -343,7 +343,7 @@ export class BlockedClients implements WaitingClients {
       const latch = this.latches[shard];
       for (let isGone = false; !isGone; ) {
         while (!latchFor(latch)) yield false;
-        isGone = this.queues[shard].drop(request, WAITERS_PER_PIECE);
+        isGone = this.queues[shard].drop(request, WAITERS_PER_STEP);
         latch.release();
         yield true;
       }
@@ -428,7 +428,7 @@ export class BlockedClients implements WaitingClients {
     if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
     else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
     else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);
-    else this.answer(blocked, (to) => (reply.length === 0 ? to.cut(1) : to.raw(reply, 0, reply.length)), served);
+    else this.answer(blocked, (to) => (reply.length === 0 ? to.truncate(1) : to.raw(reply, 0, reply.length)), served);
   }
 
   /** Adds an entry to ACL LOG for a command that another thread has refused. */
@@ -449,7 +449,7 @@ export class BlockedClients implements WaitingClients {
     const { session, command, args } = blocked;
     const { executor, reply, calls, replies } = this.answers!;
     this.deadlines.remove(blocked);
-    this.asking.delete(blocked);
+    this.awaitingJournals.delete(blocked);
     this.forget(blocked);
     session.blocked = null;
     if (session.peer === null) return;
@@ -469,7 +469,7 @@ export class BlockedClients implements WaitingClients {
       write(reply);
     } catch (error) {
       if (!isAllocationFailure(error)) throw error;
-      reply.cut(1);
+      reply.truncate(1);
     }
     calls.endParkedCall(session, command, args, reply, start, ranMs, CALLER.unblocked);
     replies.finish(session, command, start);

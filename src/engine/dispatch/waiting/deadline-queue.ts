@@ -21,7 +21,7 @@ export class DeadlineQueue<T extends Due> {
 
   add(item: T): void {
     item.heapIndex = this.heap.push(item) - 1;
-    this.rise(item);
+    this.siftUp(item);
   }
 
   /** Does nothing if the item is not in the queue. */
@@ -32,8 +32,8 @@ export class DeadlineQueue<T extends Due> {
     item.heapIndex = -1;
     if (last === item) return;
     this.put(last, heapIndex);
-    this.rise(last);
-    this.sink(last);
+    this.siftUp(last);
+    this.siftDown(last);
   }
 
   private put(item: T, heapIndex: number): void {
@@ -41,7 +41,7 @@ export class DeadlineQueue<T extends Due> {
     item.heapIndex = heapIndex;
   }
 
-  private rise(item: T): void {
+  private siftUp(item: T): void {
     while (item.heapIndex > 0) {
       const { heapIndex } = item;
       const parent = this.heap[(heapIndex - 1) >> 1];
@@ -51,7 +51,7 @@ export class DeadlineQueue<T extends Due> {
     }
   }
 
-  private sink(item: T): void {
+  private siftDown(item: T): void {
     for (;;) {
       const { heapIndex } = item;
       const left = this.heap[heapIndex * 2 + 1];

@@ -27,18 +27,18 @@ export class KeyLocks {
   }
 
   /** Returns true if the command must wait. A write without keys, such as FLUSHALL, may change any key. */
-  stopCommand(command: CommandInfo, args: Args): boolean {
+  blocksCommand(command: CommandInfo, args: Args): boolean {
     if (!command.isWrite || this.ctx.isRecord) return false;
     return command.spec.keys.length === 0 || this.isAnyKeyLocked(command, args);
   }
 
   /** Returns true if the transaction must wait. A script in EXEC may write any key, and cannot be undone. */
-  stopTransaction(transaction: Transaction): boolean {
+  blocksTransaction(transaction: Transaction): boolean {
     const args = new Args();
     let at = 0;
     return transaction.commands.some((command) => {
       at = transaction.load(at, args);
-      return command.isScript ? (command.flagBits & FLAG.readonly) === 0 : this.stopCommand(command, args);
+      return command.isScript ? (command.flagBits & FLAG.readonly) === 0 : this.blocksCommand(command, args);
     });
   }
 

@@ -50,7 +50,7 @@ export function continueBuild(executor: Executor, build: PayloadBuild, priority:
  * disconnected.
  */
 export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
-  if (build?.hasValue) cleanup.addInUnit(dropBuild(build, latching.latches[build.ks.shard]));
+  if (build?.hasValue) cleanup.addDuringOperation(dropBuild(build, latching.latches[build.ks.shard]));
 }
 
 function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {

@@ -41,7 +41,7 @@ import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 import { refuseRemotely } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
-import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
+import { ROLE_CHANGED, WAITERS_PER_STEP } from './blocked-clients.ts';
 
 /** Microseconds for which a thread tries to get the latch of another shard while it holds latches. */
 const TRY_MICROS = 20;
@@ -274,14 +274,14 @@ export class ReadyKeys {
     }
     const began = this.uptimeMs();
     const mustWait =
-      waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args));
+      waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) this.publishExpired();
     else this.run(command);
     const ranMs = this.uptimeMs() - began;
     const own: number[] = [];
     for (let i = 0; i < ctx.heldCount; i++) own.push(ctx.held[i]);
-    const isGone = queues.drop(request, WAITERS_PER_PIECE);
+    const isGone = queues.drop(request, WAITERS_PER_STEP);
     this.outgoing.push({
       worker: who.worker,
       sessionId: who.sessionId,

@@ -96,12 +96,12 @@ export class StepRun {
     try {
       if (!sharedReads.begin(this.args, ctx.reply, db, true)) return false;
       arena.isReadOnly = true;
-      ctx.isLatchSought = () => latch.isSought();
+      ctx.isLatchContended = () => latch.isContended();
       this.next();
       return true;
     } finally {
       arena.isReadOnly = false;
-      ctx.isLatchSought = null;
+      ctx.isLatchContended = null;
       latch.release();
     }
   }

@@ -30,7 +30,7 @@ import type { CallStatistics } from '../call-statistics.ts';
 import { NO_LATCH_WAIT } from '../command-latches.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
-import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from '../gate.ts';
+import { type GateFacts, isPaused, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
 import { usesKeys } from '../modes/session-modes.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
@@ -148,7 +148,7 @@ export class WaitingCommands {
       isRefused: false,
       waitBeganMs: this.deps.executor.latching.beginWait(),
       throttled: false,
-      privates: this.deps.executor.ctx.large.leave(),
+      privates: this.deps.executor.ctx.large.detachPrivates(),
       build: null,
       steps: null,
     });
@@ -240,7 +240,7 @@ export class WaitingCommands {
   private attempt(item: WaitingCommand): boolean {
     const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
-    large.use(item.privates);
+    large.attachPrivates(item.privates);
     // For a forwarded command, the forwarding worker accounts for the whole wait.
     if (item.session !== null) executor.latching.endWait(item.waitBeganMs);
     if (item.session !== null && item.session.peer === null) {
@@ -272,7 +272,7 @@ export class WaitingCommands {
     }
     if (outcome === GATE) transport.pollAgain();
     if (outcome !== DONE) {
-      item.privates = large.leave();
+      item.privates = large.detachPrivates();
       item.waitBeganMs = executor.latching.beginWait();
       return false;
     }
@@ -317,7 +317,7 @@ export class WaitingCommands {
   private run(
     item: WaitingCommand,
     bits: number,
-    isHeld: boolean,
+    waitsForPlacement: boolean,
     confirm: Attempt['confirm'] = null,
   ): ExecutionResult | typeof RETRY {
     const { executor, reply, facts, server, calls, transactions, latchPriority } = this.deps;
@@ -327,12 +327,12 @@ export class WaitingCommands {
       transaction === null
         ? flagsWithScript(server.scripting, item.command, item.args)
         : transaction.gateFlags(item.command);
-    const state = isHeld ? whileSlotWaits(bits) : bits;
+    const state = waitsForPlacement ? withoutRoleBits(bits) : bits;
     const refusal =
       transaction === null
         ? (this.refuseUser(item) ?? refuseWaiting(item, facts, state))
         : refuseByFlags(flags, facts, state);
-    const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
+    const mustPause = refusal === null && (waitsForPlacement || isPaused(flags, bits));
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
     if (refusal !== null) {
       item.isRefused = true;

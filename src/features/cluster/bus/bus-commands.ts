@@ -6,11 +6,11 @@ import type { BusState } from './bus-state.ts';
 import type { BusCommand, BusReply } from './bus-types.ts';
 import { runElection } from './elections.ts';
 import { countReports } from './failure-detection.ts';
-import { closeLink } from './link-upkeep.ts';
+import { closeLink } from './link-maintenance.ts';
 import { startManualFailover } from './manual-failover.ts';
 import { FORGET_SECONDS, forget, removePeer, startHandshake } from './membership.ts';
 import {
-  abandonPlans,
+  resetRoleState,
   assignSlots,
   bumpEpoch,
   makeMaster,
@@ -130,7 +130,7 @@ function reset(state: BusState, isHard: boolean, hasKeys: boolean): string | und
     myself.groupId = state.newId();
   }
   state.following = null;
-  abandonPlans(state);
+  resetRoleState(state);
   assignSlots(state, myself.slots, null);
   for (const node of state.peers.values()) removePeer(state, node);
   for (const link of state.links.values()) closeLink(state, link);

@@ -10,13 +10,13 @@ import { runElection } from './elections.ts';
 import { suspectIfSilent, updateClusterState } from './failure-detection.ts';
 import { onPacket, recordOffset } from './incoming-packets.ts';
 import { sameAddress } from './known-node.ts';
-import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, tendLink } from './link-upkeep.ts';
-import { isCatchingUp, onPaused, tendManualFailover } from './manual-failover.ts';
-import { endBans, isHandshakeOverdue, removePeer } from './membership.ts';
-import { broadcast, headerOf, sendNews } from './outgoing-packets.ts';
+import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, maintainLink } from './link-maintenance.ts';
+import { isCatchingUp, onPaused, checkManualFailover } from './manual-failover.ts';
+import { expireBlacklist, isHandshakeOverdue, removePeer } from './membership.ts';
+import { broadcast, headerOf, broadcastPong } from './outgoing-packets.ts';
 import type { Publication } from './packet.ts';
-import { reviewOwnMaster } from './replica-migration.ts';
-import { answer, onSaved, showChanges, startSave } from './step-results.ts';
+import { checkReplicaMigration } from './replica-migration.ts';
+import { answer, onSaved, emitLocalOutputs, startSave } from './step-results.ts';
 
 export type { BusState };
 
@@ -56,7 +56,7 @@ export function step(
   state.clockLead = monotonicNow - now;
   state.now = monotonicNow;
   handle(state, event);
-  showChanges(state);
+  emitLocalOutputs(state);
   startSave(state);
   const { outputs } = state;
   state.outputs = [];
@@ -101,17 +101,17 @@ function tick(state: BusState, facts: LocalFacts): void {
   const wasStuck = state.facts.isStuck;
   state.facts = facts;
   if (wasStuck) answerOwedPings(state);
-  if (recordOffset(state, state.myself, facts.offset)) sendNews(state);
-  tendPeers(state);
+  if (recordOffset(state, state.myself, facts.offset)) broadcastPong(state);
+  maintainPeers(state);
   sendExtraPing(state);
-  endBans(state);
-  tendManualFailover(state);
+  expireBlacklist(state);
+  checkManualFailover(state);
   runElection(state);
-  reviewOwnMaster(state);
+  checkReplicaMigration(state);
   if (!state.isUp) updateClusterState(state);
 }
 
-function tendPeers(state: BusState): void {
+function maintainPeers(state: BusState): void {
   // If this thread was stalled, the pongs that arrived meanwhile are still unread. So timeouts are evaluated only up to
   // two ticks after the previous tick.
   const heardUntil = Math.min(state.now, state.tickedAt + 2 * TICK_MS);
@@ -119,11 +119,11 @@ function tendPeers(state: BusState): void {
   let suspectsVoter = false;
   for (const node of state.peers.values()) {
     if (isHandshakeOverdue(state, node, heardUntil)) removePeer(state, node);
-    else tendLink(state, node, heardUntil);
+    else maintainLink(state, node, heardUntil);
     if (suspectIfSilent(state, node, heardUntil) && node.isVoter) suspectsVoter = true;
   }
   // Send the new PFAIL report to the voting masters now. The next regular ping could be up to half a node timeout away.
-  if (suspectsVoter && state.myself.isVoter) sendNews(state, state.voters());
+  if (suspectsVoter && state.myself.isVoter) broadcastPong(state, state.voters());
 }
 
 function publish(state: BusState, { isSharded, channel, message }: Publication): void {

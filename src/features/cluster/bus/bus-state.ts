@@ -20,7 +20,7 @@ export interface Grant {
 }
 
 /** An output that is deferred until nodes.conf has been saved. */
-export type Held =
+export type DeferredOutput =
   | { type: 'reply'; request: number; reply: BusReply }
   | { type: 'vote'; candidate: KnownNode; epoch: number }
   | { type: 'vote-request'; election: Election }
@@ -84,8 +84,8 @@ export class BusState {
 
   needsSave = true;
   /** The outputs that are deferred until the next save, which has not started yet. */
-  held: Held[] = [];
-  saving: { claim: Claim; grant: Grant; held: Held[] } | null = null;
+  held: DeferredOutput[] = [];
+  saving: { claim: Claim; grant: Grant; held: DeferredOutput[] } | null = null;
   savedClaim: Claim;
   grant: Grant = { isMaster: true, slots: [] };
 
@@ -141,7 +141,7 @@ export class BusState {
     this.needsView = true;
   }
 
-  afterSave(held: Held): void {
+  afterSave(held: DeferredOutput): void {
     this.changed();
     this.held.push(held);
   }

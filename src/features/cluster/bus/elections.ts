@@ -6,7 +6,7 @@ import type { BusState, Election } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
 import { isManualFailoverReady } from './manual-failover.ts';
 import { replaceMaster } from './node-roles.ts';
-import { broadcast, headerOf, sendNews, sendTo } from './outgoing-packets.ts';
+import { broadcast, headerOf, broadcastPong, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { newerOwners } from './slot-claims.ts';
 
@@ -71,7 +71,7 @@ function planElection(state: BusState, master: KnownNode, isForced: boolean): El
     'notice',
     `Start of election delayed for ${delayMs} milliseconds (rank #${rank}, offset ${state.myself.offset}).`,
   );
-  sendNews(state, state.replicasOf(master));
+  broadcastPong(state, state.replicasOf(master));
   return { startsAt: state.now + delayMs, rank, epoch: 0, isForced, votes: new Set() };
 }
 
@@ -124,7 +124,7 @@ export function onVote(state: BusState, voter: KnownNode, epoch: number): void {
  */
 export function onVoteRequest(state: BusState, candidate: KnownNode, header: Header, isForced: boolean): void {
   if (!state.myself.isVoter || state.facts.isStuck) return;
-  const objection = objectionTo(state, candidate, header, isForced);
+  const objection = voteDenialReason(state, candidate, header, isForced);
   if (objection !== null) return state.log('warning', `Failover auth denied to ${candidate.id}: ${objection}`);
   const epoch = header.currentEpoch;
   state.lastVoteEpoch = epoch;
@@ -132,7 +132,7 @@ export function onVoteRequest(state: BusState, candidate: KnownNode, header: Hea
   state.afterSave({ type: 'vote', candidate, epoch });
 }
 
-function objectionTo(state: BusState, { master }: KnownNode, header: Header, isForced: boolean): string | null {
+function voteDenialReason(state: BusState, { master }: KnownNode, header: Header, isForced: boolean): string | null {
   const epoch = header.currentEpoch;
   if (epoch < state.currentEpoch) return `its epoch ${epoch} is older than ${state.currentEpoch}`;
   if (epoch <= state.lastVoteEpoch) return `already voted for epoch ${state.lastVoteEpoch}`;

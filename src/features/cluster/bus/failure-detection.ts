@@ -5,7 +5,7 @@
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
-import { silenceOf } from './link-upkeep.ts';
+import { silenceOf } from './link-maintenance.ts';
 import { broadcast, headerOf } from './outgoing-packets.ts';
 import { countSlots } from './slot-ranges.ts';
 

@@ -1,6 +1,6 @@
 /** Encodes and decodes the body of PING, PONG and MEET packets: gossip entries, followed by ping extensions. */
 import type { Extensions, Gossip } from './packet.ts';
-import { demand, ID_BYTES, readAddress, readId, readLong, readName, writeAddress, writeLong } from './packet-fields.ts';
+import { assertWellFormed, ID_BYTES, readAddress, readId, readLong, readName, writeAddress, writeLong } from './packet-fields.ts';
 
 export const GOSSIP_BYTES = 104;
 const AT = { pingSent: 40, pongReceived: 44, ip: 48, mainPort: 94, busPort: 96, flags: 98, otherPort: 100 };
@@ -41,9 +41,9 @@ export function decodeExtensions(bytes: Buffer, count: number): Extensions {
   const found: Extensions = { hostname: '', humanName: '', zone: '', groupId: '', forgotten: [] };
   let at = 0;
   for (let left = count; left > 0; left--) {
-    demand(at + EXTENSION_HEAD <= bytes.length);
+    assertWellFormed(at + EXTENSION_HEAD <= bytes.length);
     const length = bytes.readUInt32BE(at);
-    demand(length >= EXTENSION_HEAD && length % 8 === 0 && at + length <= bytes.length);
+    assertWellFormed(length >= EXTENSION_HEAD && length % 8 === 0 && at + length <= bytes.length);
     const type = bytes.readUInt16BE(at + 4);
     const data = bytes.subarray(at + EXTENSION_HEAD, at + length);
     if (type === EXTENSION.hostname) found.hostname = readName(data);
@@ -51,12 +51,12 @@ export function decodeExtensions(bytes: Buffer, count: number): Extensions {
     else if (type === EXTENSION.zone) found.zone = readName(data);
     else if (type === EXTENSION.groupId) found.groupId = readId(data, 0);
     else if (type === EXTENSION.forgotten) {
-      demand(data.length >= ID_BYTES + 8);
+      assertWellFormed(data.length >= ID_BYTES + 8);
       found.forgotten.push({ id: readId(data, 0), seconds: readLong(data, ID_BYTES) });
     }
     at += length;
   }
-  demand(at === bytes.length);
+  assertWellFormed(at === bytes.length);
   return found;
 }
 

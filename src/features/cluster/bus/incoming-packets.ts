@@ -3,9 +3,9 @@ import type { BusState } from './bus-state.ts';
 import { onVote, onVoteRequest } from './elections.ts';
 import { onFailPacket, recordPong } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
-import { answerPing, bindAccepted, closeLink } from './link-upkeep.ts';
+import { answerPing, bindAccepted, closeLink } from './link-maintenance.ts';
 import { onPauseRequest, recordFinalOffset } from './manual-failover.ts';
-import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onStrangerMeet } from './membership.ts';
+import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, updateNodeAddress, onMeetFromUnknownNode } from './membership.ts';
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
 
@@ -23,7 +23,7 @@ export function onPacket(state: BusState, link: Link, packet: Packet): void {
   // accident.
   const sender = state.find(header.sender);
   if (sender !== undefined && sender !== state.myself) onMemberPacket(state, sender, link, packet);
-  else if (sender === undefined && type === 'meet') onStrangerMeet(state, addressOf(header, link));
+  else if (sender === undefined && type === 'meet') onMeetFromUnknownNode(state, addressOf(header, link));
   if (type !== 'ping' && type !== 'meet') return;
   if (link.id < 0) learnOwnIp(state, link, type === 'meet');
   // Send the PONG after any UPDATE, so that a master that rejoins learns of its successor before it counts this node as
@@ -66,7 +66,7 @@ function onMemberPacket(state: BusState, sender: KnownNode, link: Link, packet: 
 function onHeartbeat(state: BusState, sender: KnownNode, link: Link, packet: Heartbeat): void {
   const isAnswer = link === sender.dialled && packet.type === 'pong';
   if (isAnswer) recordPong(state, sender);
-  if (link === sender.accepted) moveTo(state, sender, addressOf(packet.header, link));
+  if (link === sender.accepted) updateNodeAddress(state, sender, addressOf(packet.header, link));
   // Process the gossip section first, because it may introduce the sender's master.
   for (const entry of packet.gossip) learnGossip(state, sender, entry);
   learnClaim(state, sender, packet.header, link, isAnswer ? (link.pings.shift() ?? NEVER) : NEVER);

@@ -4,7 +4,7 @@
  */
 import type { BusState } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
-import { headerOf, sendNews, sendTo } from './outgoing-packets.ts';
+import { headerOf, broadcastPong, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 
 /**
@@ -68,14 +68,14 @@ export function onPaused(state: BusState, id: number, offset: number): void {
   if (state.pause?.id !== id) return;
   if (state.now > state.pause.startedAt + ATTEMPT_MS) return;
   state.pause.offset = offset;
-  sendNews(state, [state.pause.replica]);
+  broadcastPong(state, [state.pause.replica]);
 }
 
 /**
  * Aborts a manual failover that has timed out, on the master or the replica. Otherwise, a paused master resends its
  * offset to the replica.
  */
-export function tendManualFailover(state: BusState): void {
+export function checkManualFailover(state: BusState): void {
   const { pause, manualFailover, now } = state;
   const endsAt = pause === null ? (manualFailover?.endsAt ?? Infinity) : pause.startedAt + 2 * ATTEMPT_MS;
   if (now > endsAt) {
@@ -88,6 +88,6 @@ export function tendManualFailover(state: BusState): void {
     // The replication stream can still grow during the pause: by a pub/sub message, which needs no latch, or by the
     // deletion of a lost slot's keys.
     pause.offset = isLate ? null : Math.max(pause.offset, state.facts.offset);
-    sendNews(state, [pause.replica]);
+    broadcastPong(state, [pause.replica]);
   }
 }

@@ -2,7 +2,7 @@
 import type { BusState } from './bus-state.ts';
 import { recordReport } from './failure-detection.ts';
 import { KnownNode, type Link, NEVER, NO_ADDRESS, sameAddress } from './known-node.ts';
-import { closeLink, dial } from './link-upkeep.ts';
+import { closeLink, dial } from './link-maintenance.ts';
 import { type Address, FLAG, type Gossip, type Header, type Heartbeat } from './packet.ts';
 
 export const FORGET_SECONDS = 60;
@@ -51,7 +51,7 @@ export function forget(state: BusState, id: string, seconds: number): void {
 }
 
 /** Removes expired entries from the blacklist, so that gossip can add those nodes again. */
-export function endBans(state: BusState): void {
+export function expireBlacklist(state: BusState): void {
   for (const [id, until] of state.forgotten) if (until < state.now) state.forgotten.delete(id);
 }
 
@@ -67,7 +67,7 @@ export function startHandshake(state: BusState, address: Address, greeting: 'mee
 }
 
 /** Starts a handshake with an unknown sender of MEET, unless there are too many handshakes or nodes. */
-export function onStrangerMeet(state: BusState, address: Address): void {
+export function onMeetFromUnknownNode(state: BusState, address: Address): void {
   const handshakes = state.nodes().filter((node) => node.handshake !== null).length;
   if (handshakes < MAX_HANDSHAKES && state.peers.size < MAX_NODES) startHandshake(state, address, 'ping');
 }
@@ -91,11 +91,11 @@ export function identify(state: BusState, node: KnownNode, link: Link, header: H
   if (node.handshake === null) {
     if (node.id === header.sender) return;
     state.log('notice', `Node ${header.sender} answers at the address of node ${node.id}`);
-    return moveTo(state, node, NO_ADDRESS);
+    return updateNodeAddress(state, node, NO_ADDRESS);
   }
   const known = state.find(header.sender);
   if (known !== undefined || state.peers.has(header.sender)) {
-    if (known !== undefined && known !== state.myself) moveTo(state, known, addressOf(header, link));
+    if (known !== undefined && known !== state.myself) updateNodeAddress(state, known, addressOf(header, link));
     return removePeer(state, node);
   }
   state.peers.delete(node.id);
@@ -114,7 +114,7 @@ export function addressOf({ address }: Header, link: Link): Address {
 }
 
 /** Changes a node's address. Closes the outbound link if the IP address or the bus port has changed. */
-export function moveTo(state: BusState, node: KnownNode, address: Address): void {
+export function updateNodeAddress(state: BusState, node: KnownNode, address: Address): void {
   if (sameAddress(node.address, address)) return;
   if (address.ip !== node.address.ip || address.busPort !== node.address.busPort) closeLink(state, node.dialled);
   node.address = address;
@@ -181,7 +181,7 @@ export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): 
   if (sender.isMaster) recordReport(state, node, sender, isReachable);
   if (!isReachable) return;
   if (node.health === 'ok') adoptPong(state, node, 1000 * entry.pongReceived + state.clockLead);
-  else if (hasAddress && !node.dialled?.isUp) moveTo(state, node, entry.address);
+  else if (hasAddress && !node.dialled?.isUp) updateNodeAddress(state, node, entry.address);
 }
 
 /**

@@ -50,12 +50,12 @@ function setRole(state: BusState, node: KnownNode, isMaster: boolean, master: Kn
   if (former !== null && state.replicasOf(former).length === 0) former.wantsReplica = false;
   state.changed();
   if (node !== state.myself) return;
-  abandonPlans(state);
+  resetRoleState(state);
   state.announce();
 }
 
 /** Cancels the election, manual failover and open slots that belong to this node's previous role. */
-export function abandonPlans(state: BusState): void {
+export function resetRoleState(state: BusState): void {
   state.election = null;
   state.manualFailover = null;
   state.pause = null;

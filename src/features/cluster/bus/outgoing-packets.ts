@@ -75,7 +75,7 @@ export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbea
 /**
  * Sends unsolicited PONGs, which propagate this node's current state and need no reply (clusterBroadcastPong in Redis).
  */
-export function sendNews(state: BusState, to: Iterable<KnownNode> = state.peers.values()): void {
+export function broadcastPong(state: BusState, to: Iterable<KnownNode> = state.peers.values()): void {
   for (const node of to) if (node.handshake === null) sendHeartbeat(state, node.dialled, 'pong');
 }
 

@@ -6,7 +6,7 @@ import { decodeExtensions, decodeGossip, encodeExtensions, encodeGossip, GOSSIP_
 import { FLAG, type Header, type Heartbeat, PACKET_TYPES, type Packet } from './packet.ts';
 import {
   BITMAP_BYTES,
-  demand,
+  assertWellFormed,
   ID_BYTES,
   MalformedPacket,
   readAddress,
@@ -89,23 +89,23 @@ function decodeAs(type: Packet['type'], bytes: Buffer, isTls: boolean): Packet {
     case 'meet':
       return decodeHeartbeat(type, header, bytes, isTls);
     case 'fail':
-      demand(body.length === ID_BYTES);
+      assertWellFormed(body.length === ID_BYTES);
       return { type, header, node: readId(body, 0) };
     case 'publish':
     case 'publishshard': {
-      demand(body.length >= 8);
+      assertWellFormed(body.length >= 8);
       const messageAt = 8 + body.readUInt32BE(0);
-      demand(body.length === messageAt + body.readUInt32BE(4));
+      assertWellFormed(body.length === messageAt + body.readUInt32BE(4));
       return { type, header, channel: body.subarray(8, messageAt), message: body.subarray(messageAt) };
     }
     case 'update':
-      demand(body.length === UPDATE_BYTES);
+      assertWellFormed(body.length === UPDATE_BYTES);
       return { type, header, epoch: readLong(body, 0), node: readId(body, 8), slots: readSlots(body, 8 + ID_BYTES) };
     case 'auth-req':
-      demand(body.length === 0);
+      assertWellFormed(body.length === 0);
       return { type, header, isForced: (bytes[AT.marks] & MARK.forced) !== 0 };
     default:
-      demand(body.length === 0 || type === 'module');
+      assertWellFormed(body.length === 0 || type === 'module');
       return { type, header };
   }
 }
@@ -128,7 +128,7 @@ function decodeHeader(bytes: Buffer, isTls: boolean): Header {
 function decodeHeartbeat(type: Heartbeat['type'], header: Header, bytes: Buffer, isTls: boolean): Heartbeat {
   const length = bytes.readUInt16BE(AT.gossipCount);
   const gossipEnd = HEADER_BYTES + length * GOSSIP_BYTES;
-  demand(gossipEnd <= bytes.length);
+  assertWellFormed(gossipEnd <= bytes.length);
   const gossip = Array.from({ length }, (_, i) => decodeGossip(bytes.subarray(HEADER_BYTES + i * GOSSIP_BYTES), isTls));
   const isMarked = (bytes[AT.marks] & MARK.extensions) !== 0;
   const count = isMarked ? bytes.readUInt16BE(AT.extensionCount) : 0;

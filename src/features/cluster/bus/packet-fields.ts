@@ -12,14 +12,14 @@ const IP_BYTES = 46;
 export class MalformedPacket extends Error {}
 
 /** Throws MalformedPacket unless the condition holds. */
-export function demand(isWellFormed: boolean): void {
+export function assertWellFormed(isWellFormed: boolean): void {
   if (!isWellFormed) throw new MalformedPacket();
 }
 
 /** Reads a node ID of ID_BYTES at offset `at`. Throws MalformedPacket if the bytes are not a valid ID. */
 export function readId(bytes: Buffer, at: number): string {
   const id = bytes.toString('latin1', at, at + ID_BYTES);
-  demand(isNodeId(id));
+  assertWellFormed(isNodeId(id));
   return id;
 }
 
@@ -35,7 +35,7 @@ export function readName(field: Buffer): string {
 /** Reads an unsigned number of 64 bits. Throws MalformedPacket if it is 2^53 or more. */
 export function readLong(bytes: Buffer, at: number): number {
   const value = bytes.readUInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4);
-  demand(Number.isSafeInteger(value));
+  assertWellFormed(Number.isSafeInteger(value));
   return value;
 }
 

@@ -16,7 +16,7 @@ const ORPHAN_MS = 5000;
  * If this replica's master has become a replica, follows that node's master. Otherwise migrates to an orphaned master
  * if this is the chosen spare replica. Call it on every tick.
  */
-export function reviewOwnMaster(state: BusState): void {
+export function checkReplicaMigration(state: BusState): void {
   const { myself, settings } = state;
   const { master } = myself;
   if (master === null) return;

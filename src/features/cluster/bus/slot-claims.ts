@@ -5,7 +5,7 @@
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
-import { ping } from './link-upkeep.ts';
+import { ping } from './link-maintenance.ts';
 import { assignSlots, followSuccessor, makeMaster, makeReplica, setOwnEpoch } from './node-roles.ts';
 import { broadcast, headerOf, send } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
@@ -18,7 +18,7 @@ import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
 export function learnClaim(state: BusState, sender: KnownNode, header: Header, link: Link, askedAt: number): void {
   // Ignore a header that would revert the sender's role or epoch, because a packet on one link can overtake a packet on
   // the other. Only the reply to a ping sent after the last change is certainly newer.
-  if (goesBack(sender, header) && askedAt <= sender.changedAt) {
+  if (revertsRoleOrEpoch(sender, header) && askedAt <= sender.changedAt) {
     if (sender.awaitedSince === NEVER) ping(state, sender);
     return;
   }
@@ -34,7 +34,7 @@ export function learnClaim(state: BusState, sender: KnownNode, header: Header, l
   for (const owner of owners) if (owner !== sender) sendUpdate(state, link, owner);
 }
 
-function goesBack(sender: KnownNode, header: Header): boolean {
+function revertsRoleOrEpoch(sender: KnownNode, header: Header): boolean {
   if (sender.isMaster) return header.epoch < sender.epoch && (header.master === null || sender.isVoter);
   return header.master === null && header.epoch <= sender.epoch;
 }

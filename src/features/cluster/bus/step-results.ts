@@ -1,18 +1,18 @@
 /** Turns the changes of a step into outputs, in a safe order (rule "save before you claim"). */
-import type { BusState, Grant, Held } from './bus-state.ts';
+import type { BusState, Grant, DeferredOutput } from './bus-state.ts';
 import type { BusReply } from './bus-types.ts';
 import { configOf, viewOf } from './bus-view.ts';
 import { requestVotes, sendVote } from './elections.ts';
 import { updateClusterState } from './failure-detection.ts';
 import { type KnownNode, sameAddress } from './known-node.ts';
-import { sendNews } from './outgoing-packets.ts';
+import { broadcastPong } from './outgoing-packets.ts';
 import { intersect, sameSlots } from './slot-ranges.ts';
 
 /**
  * Emits the local outputs in a safe order: a promotion precedes the view that grants the slots, and a demotion follows
  * the view that removes them. Paused writes resume last, so that they are redirected by the new view.
  */
-export function showChanges(state: BusState): void {
+export function emitLocalOutputs(state: BusState): void {
   const { myself, outputs } = state;
   if (state.needsView) {
     narrow(state.grant, myself);
@@ -74,14 +74,14 @@ export function onSaved(state: BusState): void {
   state.savedClaim = claim;
   state.needsView ||= grant.isMaster !== state.grant.isMaster || !sameSlots(grant.slots, state.grant.slots);
   state.grant = grant;
-  showChanges(state);
+  emitLocalOutputs(state);
   for (const one of held) release(state, one);
 }
 
-function release(state: BusState, held: Held): void {
+function release(state: BusState, held: DeferredOutput): void {
   if (held.type === 'vote') sendVote(state, held.candidate, held.epoch);
   else if (held.type === 'vote-request') requestVotes(state, held.election);
-  else if (held.type === 'announcement') sendNews(state);
+  else if (held.type === 'announcement') broadcastPong(state);
   else state.outputs.push(held);
 }
 
@@ -90,7 +90,7 @@ function release(state: BusState, held: Held): void {
  * to the workers.
  */
 export function answer(state: BusState, request: number, reply: BusReply): void {
-  showChanges(state);
+  emitLocalOutputs(state);
   const output = { type: 'reply', request, reply } as const;
   const unsaved = state.needsSave ? state.held : state.saving?.held;
   if (unsaved !== undefined && 'status' in reply) unsaved.push(output);

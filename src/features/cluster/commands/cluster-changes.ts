@@ -10,12 +10,12 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
-import { BUS_PORT_DISTANCE, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
+import { BUS_PORT_OFFSET, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
 
 /** Parses a subcommand. Returns the request for the cluster thread, or an error message. */
-export type OrderParser = (args: Args, session: Session) => BusRequest | string;
+export type BusRequestParser = (args: Args, session: Session) => BusRequest | string;
 
-const LONGEST_WORD = 256;
+const MAX_ARGUMENT_BYTES = 256;
 
 /** Returns a handler that runs `handler` in cluster mode, and `otherwise` when cluster mode is disabled. */
 export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
@@ -26,7 +26,7 @@ export function withBus(handler: SessionHandler, otherwise: SessionHandler): Ses
  * Returns a handler that parses the request and sends it to the cluster thread. The handler requires cluster mode, and
  * fails when called from a script.
  */
-export function ordering(parse: OrderParser): SessionHandler {
+export function busRequestHandler(parse: BusRequestParser): SessionHandler {
   return (session, args, reply) => {
     const { scripting, thread, features } = session.server;
     // A script cannot wait for another thread.
@@ -39,22 +39,22 @@ export function ordering(parse: OrderParser): SessionHandler {
 }
 
 /** Returns an argument as a string, truncated to MAX_ARGUMENT_BYTES because it may be quoted in an error reply. */
-function wordAt({ buf, starts, ends }: Args, index: number): string {
-  return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
+function stringArgument({ buf, starts, ends }: Args, index: number): string {
+  return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + MAX_ARGUMENT_BYTES));
 }
 
 /** Returns the parser of a subcommand without arguments. It never fails. */
-export function plainOrder(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): OrderParser {
+export function noArgumentParser(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): BusRequestParser {
   return () => ({ name });
 }
 
 /** Returns the parser of a subcommand whose argument is a node ID. The cluster thread validates the ID. */
-export function nodeOrder(name: 'forget' | 'replicate' | 'count-failure-reports'): OrderParser {
-  return (args) => ({ name, node: wordAt(args, 2) });
+export function nodeIdParser(name: 'forget' | 'replicate' | 'count-failure-reports'): BusRequestParser {
+  return (args) => ({ name, node: stringArgument(args, 2) });
 }
 
 /** Returns the parser of a list of slots. `width` is 1 for single slots, and 2 for ranges. */
-export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderParser {
+export function slotListParser(name: 'addslots' | 'delslots', width: 1 | 2): BusRequestParser {
   return (args) => {
     if (args.count % width !== 0) return `ERR wrong number of arguments for 'cluster|${name}range' command`;
     const slots: SlotRange[] = [];
@@ -70,59 +70,59 @@ export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderPa
   };
 }
 
-export const setSlotOrder: OrderParser = (args, { server }) => {
+export const parseSetSlot: BusRequestParser = (args, { server }) => {
   if (server.replication.follows) return 'ERR Please use SETSLOT only with masters.';
   const slot = longAt(args, 2);
   if (!isSlot(slot)) return ERR.BAD_SLOT;
-  const action = wordAt(args, 3).toLowerCase();
+  const action = stringArgument(args, 3).toLowerCase();
   if (args.count === 4 && action === 'stable') return { name: 'setslot-stable', slot };
   if (args.count === 5 && (action === 'migrating' || action === 'importing' || action === 'node'))
-    return { name: `setslot-${action}`, slot, node: wordAt(args, 4) };
+    return { name: `setslot-${action}`, slot, node: stringArgument(args, 4) };
   return 'ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP';
 };
 
 /** Parses CLUSTER MEET. The cluster thread checks the address. */
-export const meetOrder: OrderParser = (args, { server }) => {
+export const parseMeet: BusRequestParser = (args, { server }) => {
   if (args.count > 5) return wrongFormError(args, 'CLUSTER');
   const port = longAt(args, 3);
-  if (Number.isNaN(port)) return `ERR Invalid base port specified: ${wordAt(args, 3)}`;
-  const busPort = args.count === 5 ? longAt(args, 4) : port + BUS_PORT_DISTANCE;
-  if (Number.isNaN(busPort)) return `ERR Invalid bus port specified: ${wordAt(args, 4)}`;
+  if (Number.isNaN(port)) return `ERR Invalid base port specified: ${stringArgument(args, 3)}`;
+  const busPort = args.count === 5 ? longAt(args, 4) : port + BUS_PORT_OFFSET;
+  if (Number.isNaN(busPort)) return `ERR Invalid bus port specified: ${stringArgument(args, 4)}`;
   const ports = server.settings.flag('tls-cluster') ? { port: 0, tlsPort: port } : { port, tlsPort: 0 };
-  return { name: 'meet', address: { ip: wordAt(args, 2), ...ports, busPort } };
+  return { name: 'meet', address: { ip: stringArgument(args, 2), ...ports, busPort } };
 };
 
-export const failoverOrder: OrderParser = (args) => {
+export const parseFailover: BusRequestParser = (args) => {
   if (args.count > 3) return wrongFormError(args, 'CLUSTER');
   if (args.count === 2) return { name: 'failover', mode: 'default' };
-  const mode = wordAt(args, 2).toLowerCase();
+  const mode = stringArgument(args, 2).toLowerCase();
   return mode === 'force' || mode === 'takeover' ? { name: 'failover', mode } : ERR.SYNTAX;
 };
 
-export const resetOrder: OrderParser = (args) => {
+export const parseReset: BusRequestParser = (args) => {
   if (args.count > 3) return wrongFormError(args, 'CLUSTER');
-  const mode = args.count === 2 ? 'soft' : wordAt(args, 2).toLowerCase();
+  const mode = args.count === 2 ? 'soft' : stringArgument(args, 2).toLowerCase();
   return mode === 'soft' || mode === 'hard' ? { name: 'reset', isHard: mode === 'hard' } : ERR.SYNTAX;
 };
 
-export const epochOrder: OrderParser = (args) => {
+export const parseConfigEpoch: BusRequestParser = (args) => {
   const epoch = longAt(args, 2);
   if (Number.isNaN(epoch)) return ERR.NOT_INTEGER;
-  if (epoch < 0 || epoch > MAX_EPOCH) return `ERR Invalid config epoch specified: ${wordAt(args, 2)}`;
+  if (epoch < 0 || epoch > MAX_EPOCH) return `ERR Invalid config epoch specified: ${stringArgument(args, 2)}`;
   return { name: 'set-config-epoch', epoch };
 };
 
-function debugCommand(parse: OrderParser): SessionHandler {
-  return withBus(ordering(parse), (_session, _args, reply) =>
+function debugCommand(parse: BusRequestParser): SessionHandler {
+  return withBus(busRequestHandler(parse), (_session, _args, reply) =>
     reply.error('ERR Debug option only available for cluster mode enabled setup!'),
   );
 }
 
 export const debugClusterLink = debugCommand((args) => {
   if (args.count !== 5 || !args.equalsIgnoreCase(2, 'kill')) return wrongFormError(args, 'DEBUG');
-  const direction = wordAt(args, 3).toLowerCase();
-  if (!['to', 'from', 'all'].includes(direction)) return `ERR Unknown direction ${wordAt(args, 3)}`;
-  return { name: 'kill-link', direction, node: wordAt(args, 4) };
+  const direction = stringArgument(args, 3).toLowerCase();
+  if (!['to', 'from', 'all'].includes(direction)) return `ERR Unknown direction ${stringArgument(args, 3)}`;
+  return { name: 'kill-link', direction, node: stringArgument(args, 4) };
 });
 
 export const debugDropPackets = debugCommand((args) => {

@@ -21,16 +21,16 @@ import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } fro
 import { readOnly, readWrite } from '../../raft/commands/read-choice.ts';
 import { MIGRATION_COMMANDS } from '../slot-migration/migration-commands.ts';
 import {
-  epochOrder,
-  failoverOrder,
-  meetOrder,
-  nodeOrder,
-  type OrderParser,
-  ordering,
-  plainOrder,
-  resetOrder,
-  setSlotOrder,
-  slotsOrder,
+  parseConfigEpoch,
+  parseFailover,
+  parseMeet,
+  nodeIdParser,
+  type BusRequestParser,
+  busRequestHandler,
+  noArgumentParser,
+  parseReset,
+  parseSetSlot,
+  slotListParser,
   withBus,
 } from './cluster-changes.ts';
 import { CLUSTERSCAN } from './cluster-scan.ts';
@@ -155,11 +155,11 @@ function change(
   name: string,
   arity: number,
   summary: string,
-  parse: OrderParser,
+  parse: BusRequestParser,
   { ofRaft, ...details }: Partial<CommandSpec> & { ofRaft?: RaftHandler } = {},
 ): CommandSpec {
   const otherwise = ofRaft === undefined ? unsupported(name) : withRaft(ofRaft, unsupported(name));
-  const usual = { summary, complexity: 'O(N) for N nodes and slots', session: withBus(ordering(parse), otherwise) };
+  const usual = { summary, complexity: 'O(N) for N nodes and slots', session: withBus(busRequestHandler(parse), otherwise) };
   return command(name, '3.0.0', arity, ['admin', 'stale', 'no_async_loading'], [], { ...usual, ...details });
 }
 
@@ -168,37 +168,37 @@ const OF_RANGES = { since: '7.0.0', arguments: [several(block('range', integer('
 const SLOT_STATES = ['importing', 'migrating', 'node'].map((name) => ({ ...text(name), token: name.toUpperCase() }));
 
 const OF_BUS: CommandSpec[] = [
-  change('addslots', -3, 'Assigns unassigned slots to this node.', slotsOrder('addslots', 1), OF_SLOTS),
-  change('addslotsrange', -4, 'Assigns ranges of unassigned slots to this node.', slotsOrder('addslots', 2), OF_RANGES),
-  change('bumpepoch', 2, 'Gives this node the highest config epoch.', plainOrder('bumpepoch'), { tips: NONDETERMINISTIC }),
-  change('count-failure-reports', 3, 'Counts the failure reports about a node.', nodeOrder('count-failure-reports'), {
+  change('addslots', -3, 'Assigns unassigned slots to this node.', slotListParser('addslots', 1), OF_SLOTS),
+  change('addslotsrange', -4, 'Assigns ranges of unassigned slots to this node.', slotListParser('addslots', 2), OF_RANGES),
+  change('bumpepoch', 2, 'Gives this node the highest config epoch.', noArgumentParser('bumpepoch'), { tips: NONDETERMINISTIC }),
+  change('count-failure-reports', 3, 'Counts the failure reports about a node.', nodeIdParser('count-failure-reports'), {
     ...OF_NODE,
     tips: NONDETERMINISTIC,
   }),
-  change('delslots', -3, 'Marks slots as unassigned.', slotsOrder('delslots', 1), OF_SLOTS),
-  change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotsOrder('delslots', 2), OF_RANGES),
-  change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', failoverOrder, {
+  change('delslots', -3, 'Marks slots as unassigned.', slotListParser('delslots', 1), OF_SLOTS),
+  change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotListParser('delslots', 2), OF_RANGES),
+  change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
     arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
     ofRaft: takeOver,
   }),
-  change('flushslots', 2, 'Marks all slots of this node as unassigned.', plainOrder('flushslots')),
-  change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeOrder('forget'), {
+  change('flushslots', 2, 'Marks all slots of this node as unassigned.', noArgumentParser('flushslots')),
+  change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeIdParser('forget'), {
     arguments: [NODE_ID],
     ofRaft: forgetMember,
   }),
   report('links', '7.0.0', 'Lists the cluster bus links.', withBus(clusterLinks, unsupported('links'))),
-  change('meet', -4, 'Connects this node with the cluster of another one.', meetOrder, {
+  change('meet', -4, 'Connects this node with the cluster of another one.', parseMeet, {
     arguments: [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')],
     history: [['4.0.0', 'Added the cluster bus port argument.']],
   }),
-  change('replicate', 3, 'Makes this node a replica of a master.', nodeOrder('replicate'), { arguments: [NODE_ID] }),
-  change('reset', -2, 'Forgets all slots and other nodes. HARD also resets the ID and epochs.', resetOrder, {
+  change('replicate', 3, 'Makes this node a replica of a master.', nodeIdParser('replicate'), { arguments: [NODE_ID] }),
+  change('reset', -2, 'Forgets all slots and other nodes. HARD also resets the ID and epochs.', parseReset, {
     arguments: [optional(oneOf('reset-type', token('HARD'), token('SOFT')))],
     flags: ['admin', 'noscript', 'stale'],
   }),
-  change('saveconfig', 2, 'Writes the state of the cluster to its file.', plainOrder('saveconfig')),
-  change('set-config-epoch', 3, 'Sets the config epoch of a new node.', epochOrder, { arguments: [integer('config-epoch')] }),
-  change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', setSlotOrder, {
+  change('saveconfig', 2, 'Writes the state of the cluster to its file.', noArgumentParser('saveconfig')),
+  change('set-config-epoch', 3, 'Sets the config epoch of a new node.', parseConfigEpoch, { arguments: [integer('config-epoch')] }),
+  change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
     arguments: [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))],
   }),
 ];

@@ -53,7 +53,7 @@ class ClusterScanRequest extends ScanRequest {
 const request = new ClusterScanRequest(1);
 
 /** The point at which an iteration continues. A `slot` of SLOTS means that the iteration is complete. */
-interface Place {
+interface ScanPosition {
   slot: number;
   position: number;
 }
@@ -64,7 +64,7 @@ function fingerprintOf(ctx: CommandContext): string {
   return `s${(ctx.spaces[0].hasher.hash(FINGERPRINT_KEY, 0, FINGERPRINT_KEY.length) >>> 0).toString(36)}`;
 }
 
-function replyPage(ctx: CommandContext, { slot, position }: Place, found: Found, reply: ReplyWriter): void {
+function replyPage(ctx: CommandContext, { slot, position }: ScanPosition, found: Found, reply: ReplyWriter): void {
   reply.array(2);
   reply.bulkText(
     slot === SLOTS ? '0' : `${position === 0 ? 0 : fingerprintOf(ctx)}-{${numberInSlot(slot)}}-${position}`,
@@ -98,7 +98,7 @@ function clusterScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
  * Scans about COUNT keys starting at `place`, advances `place` past them, and returns the keys that match the filters.
  * `only` is the single slot to visit, or ANY_SLOT.
  */
-function scanFrom(ctx: CommandContext, args: Args, place: Place, only: number): Found {
+function scanFrom(ctx: CommandContext, args: Args, place: ScanPosition, only: number): Found {
   const found: Found = [];
   const local = ctx.placement?.localSlots() ?? null;
   let ks = ctx.ks;

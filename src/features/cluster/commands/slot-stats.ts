@@ -67,7 +67,7 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
     // Wake the worker instead of replying here, because a counting step may run inside another client's batch.
     session.server.wakeWorker(session.server.clients.workerOf(session.record));
   };
-  cleanup.addInUnit(countInSteps(session.blocked!, spaces, keys, done));
+  cleanup.addDuringOperation(countInSteps(session.blocked!, spaces, keys, done));
 }
 
 function readRange(args: Args): Query | string {

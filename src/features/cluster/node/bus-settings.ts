@@ -7,7 +7,7 @@ import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
 import { isPlainName } from '../bus/packet.ts';
-import { BUS_PORT_DISTANCE } from '../bus-requests.ts';
+import { BUS_PORT_OFFSET } from '../bus-requests.ts';
 
 const MAX_PORT = 65535;
 /**
@@ -20,7 +20,7 @@ const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
  * Returns cluster-port or, if that is 0, the client port plus BUS_PORT_OFFSET. The sum may exceed the valid port range.
  */
 export function busPort(settings: SettingsStore): number {
-  return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
+  return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_OFFSET;
 }
 
 /** Returns an error message if the settings are incompatible with cluster mode, or null. */

@@ -9,13 +9,13 @@ import { PACKET_TYPES, type Packet } from '../bus/packet.ts';
 import { decodePacket, encodePacket } from '../bus/packet-codec.ts';
 import type { BusStats, LinkReport } from '../bus-status.ts';
 import { isPort, openBusWarning } from './bus-settings.ts';
-import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
+import { PacketSocket, MAX_UNIDENTIFIED_BYTES } from './packet-socket.ts';
 
 /**
  * Limit on inbound links from unknown nodes, so that they cannot exhaust the file descriptors. The oldest link is
  * closed first, so idle connections cannot lock out a real node.
  */
-const MAX_STRANGERS = 128;
+const MAX_UNIDENTIFIED_LINKS = 128;
 /** TCP keepalive for inbound links, because the core detects timeouts only on outbound links. */
 const KEEP_ALIVE_SECONDS = 30;
 /** The value of `droppedType` that drops all packets, as in Valkey. */
@@ -41,7 +41,7 @@ export class BusSockets {
   private readonly owner: SocketOwner;
   private readonly links = new Map<LinkId, PacketSocket>();
   /** Inbound links on which no known node has sent a packet yet. */
-  private readonly strangers = new Set<LinkId>();
+  private readonly unidentifiedLinks = new Set<LinkId>();
   private readonly sent = PACKET_TYPES.map(() => 0);
   private readonly received = PACKET_TYPES.map(() => 0);
   private transport = PLAIN_TRANSPORT;
@@ -79,13 +79,13 @@ export class BusSockets {
   }
 
   private accept(socket: Socket): void {
-    const { strangers } = this;
+    const { unidentifiedLinks } = this;
     socket.on('error', () => {});
     if (!this.owner.isRunning) return void socket.destroy();
-    const [oldest] = strangers;
-    if (strangers.size >= MAX_STRANGERS) this.drop(oldest, 'too many connections from unknown nodes');
+    const [oldest] = unidentifiedLinks;
+    if (unidentifiedLinks.size >= MAX_UNIDENTIFIED_LINKS) this.drop(oldest, 'too many connections from unknown nodes');
     const link = --this.lastAccepted;
-    strangers.add(link);
+    unidentifiedLinks.add(link);
     this.add(link, this.transport.accept(socket));
     this.recordUp(link);
   }
@@ -122,12 +122,12 @@ export class BusSockets {
     this.received[type]++;
     if (this.droppedType !== type && this.droppedType !== ALL_TYPES)
       this.owner.handle({ type: 'packet', link, packet });
-    if (this.strangers.has(link)) this.reviewStranger(link);
+    if (this.unidentifiedLinks.has(link)) this.checkUnidentifiedLink(link);
   }
 
-  private reviewStranger(link: LinkId): void {
-    if (this.owner.peerOf(link) !== null) this.strangers.delete(link);
-    else if (this.links.get(link)!.socket.writableLength > STRANGER_BYTES) this.drop(link, 'the peer is not reading its replies');
+  private checkUnidentifiedLink(link: LinkId): void {
+    if (this.owner.peerOf(link) !== null) this.unidentifiedLinks.delete(link);
+    else if (this.links.get(link)!.socket.writableLength > MAX_UNIDENTIFIED_BYTES) this.drop(link, 'the peer is not reading its replies');
   }
 
   send(links: readonly LinkId[], packet: Packet): void {
@@ -140,7 +140,7 @@ export class BusSockets {
   close(link: LinkId): void {
     this.links.get(link)?.close();
     this.links.delete(link);
-    this.strangers.delete(link);
+    this.unidentifiedLinks.delete(link);
   }
 
   private drop(link: LinkId, reason: string): void {

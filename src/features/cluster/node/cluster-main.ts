@@ -1,6 +1,6 @@
 /** The part of cluster mode that runs on the main thread. */
 
-import type { Asker } from '../../../engine/api/session/acceptor-requests.ts';
+import type { Requester } from '../../../engine/api/session/acceptor-requests.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { oneReply } from '../../../server/main/acceptor-failures.ts';
 import type { MainPart, MainStart } from '../../../server/main/feature.ts';
@@ -20,7 +20,7 @@ export const CLUSTER_START: MainStart = {
 
 function clusterMainPart(acceptor: Acceptor): MainPart {
   const member = (): ClusterMember => acceptor.features.cluster!;
-  const messages: MessageHandlers<ClusterFromWorker | (ClusterRequest & Asker)> = {
+  const messages: MessageHandlers<ClusterFromWorker | (ClusterRequest & Requester)> = {
     cluster: async (message) => {
       for (const reply of await member().answer(message.orders)) acceptor.answer(message, reply);
     },

@@ -11,7 +11,7 @@ import { newThread } from '../../../env/new-thread.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
-import { lossOf } from '../../../server/persistence/directory-watch.ts';
+import { describeDataLoss } from '../../../server/persistence/directory-watch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
 import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
@@ -33,7 +33,7 @@ import type {
   ToClusterThread,
 } from './cluster-thread-messages.ts';
 import { readNodesFile } from './nodes-file.ts';
-import { commandOf, dependsOnKeys, slotsAtRisk } from './order-keys.ts';
+import { commandOf, dependsOnKeys, slotsAtRisk } from './key-preconditions.ts';
 
 const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
 
@@ -125,7 +125,7 @@ export class ClusterMember {
     const { host, startup } = this.acceptor;
     const claims = claimsOf(host);
     const path = claims.pathOf('nodes');
-    if (lossOf(path, () => claims.isLost('nodes')) === null) return;
+    if (describeDataLoss(path, () => claims.isLost('nodes')) === null) return;
     const errorText = claims.attempt('nodes', dirname(path), basename(path));
     if (errorText !== null) startup.fatal(`The lock of the cluster config file ${path} is lost: ${errorText}`);
   }
@@ -194,10 +194,10 @@ export class ClusterMember {
     if (message.type === 'log') log.line(message.level, message.text);
     else if (message.type === 'fatal') startup.fatalPort(message.text);
     else if (message.type === 'open') this.opened.resolve(message.view);
-    else host.watch((this.outputs = this.outputs.then(() => this.carryOut(message))));
+    else host.watch((this.outputs = this.outputs.then(() => this.executeOutput(message))));
   }
 
-  private async carryOut(output: AcceptorTask): Promise<void> {
+  private async executeOutput(output: AcceptorTask): Promise<void> {
     const { effects } = this;
     switch (output.type) {
       case 'view':

@@ -111,7 +111,7 @@ export class ClusterThread implements SocketOwner {
 
   handle(event: BusEvent): void {
     for (const output of step(this.state, event, systemClock.wallMs(), systemClock.monotonicMs()))
-      this.carryOut(output);
+      this.executeOutput(output);
     this.scheduleTick();
   }
 
@@ -142,7 +142,7 @@ export class ClusterThread implements SocketOwner {
 
   private runCommand({ request, command }: NumberedCommand): void {
     if (command.name === 'kill-link' || command.name === 'drop-packets')
-      return this.post({ type: 'reply', request, reply: this.disturbLinks(command) });
+      return this.post({ type: 'reply', request, reply: this.runLinkRequest(command) });
     // Refresh the local facts first: a replica that has just stopped on an apply error must not be promoted, and the
     // last tick may predate the error.
     if (command.name === 'failover') this.tick();
@@ -154,7 +154,7 @@ export class ClusterThread implements SocketOwner {
     this.post({ type: 'reply', request, reply: { error } });
   }
 
-  private disturbLinks(order: LinkRequest): BusReply {
+  private runLinkRequest(order: LinkRequest): BusReply {
     if (order.name === 'drop-packets') {
       this.sockets.droppedType = order.type;
       return { status: 'OK' };
@@ -168,7 +168,7 @@ export class ClusterThread implements SocketOwner {
 
   // ---- outputs
 
-  private carryOut(output: BusOutput): void {
+  private executeOutput(output: BusOutput): void {
     switch (output.type) {
       case 'dial':
         return this.sockets.dial(output.link, output.ip, output.port);

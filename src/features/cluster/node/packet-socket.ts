@@ -3,7 +3,7 @@
  * turn are sent together.
  */
 import type { Socket } from 'node:net';
-import { isGranted } from '../../../../native-free-shm/system-room.ts';
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-codec.ts';
 
@@ -11,7 +11,7 @@ import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-
  * Limit on the packet size of an unknown node, and on the replies that such a node leaves unread. Heartbeats are always
  * smaller.
  */
-export const STRANGER_BYTES = 1 << 20;
+export const MAX_UNIDENTIFIED_BYTES = 1 << 20;
 
 interface PacketSink {
   onPacket(bytes: Buffer): void;
@@ -60,7 +60,7 @@ export class PacketSocket {
    */
   private receive(chunk: Buffer): void {
     const { input } = this;
-    if (!isGranted(() => input.add(chunk)))
+    if (!tryAllocate(() => input.add(chunk)))
       return void this.socket.destroy(new Error('out of memory while receiving a packet'));
     while (!this.socket.destroyed) {
       const rest = input.buf.subarray(input.start);
@@ -79,7 +79,7 @@ export class PacketSocket {
   private bytesToAwait(bytes: Buffer): number {
     if (bytes.length < PREFIX_BYTES) return PREFIX_BYTES;
     const length = packetLength(bytes);
-    if (length <= STRANGER_BYTES) return length;
+    if (length <= MAX_UNIDENTIFIED_BYTES) return length;
     if (bytes.length < SENDER_END) return SENDER_END;
     return this.sink.knows(senderOf(bytes)) ? length : -1;
   }

@@ -4,7 +4,7 @@
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { RespLink, RespLinkError, type Words } from '../../../server/net/outgoing/resp-link.ts';
+import { RespLink, RespLinkError, type CommandArguments } from '../../../server/net/outgoing/resp-link.ts';
 import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
@@ -25,7 +25,7 @@ export class ImportLink {
   private readonly link: RespLink;
   private readonly plan: MigrationPlan;
   /** The AUTH command, or null if there is no password or it has been sent. */
-  private login: Words | null = null;
+  private login: CommandArguments | null = null;
 
   constructor(acceptor: Acceptor, plan: MigrationPlan, target: NodeRecord) {
     const { settings } = (this.acceptor = acceptor);
@@ -48,18 +48,18 @@ export class ImportLink {
     return this.step(step, [source, target, ...slots.flat()]);
   }
 
-  async step(step: string, words: Words = []): Promise<string> {
+  async step(step: string, words: CommandArguments = []): Promise<string> {
     return (await this.steps(step, [words]))[0];
   }
 
   /** Sends the bytes as DATA steps. Resolves when the target has applied all whole records in them. */
   async send(bytes: Buffer): Promise<void> {
-    const pieces: Words[] = [];
+    const pieces: CommandArguments[] = [];
     for (let at = 0; at < bytes.length; at += DATA_BYTES) pieces.push([bytes.subarray(at, at + DATA_BYTES)]);
     while (pieces.length > 0) await this.steps('DATA', pieces.splice(0, DATA_AT_ONCE));
   }
 
-  private async steps(step: string, list: readonly Words[]): Promise<string[]> {
+  private async steps(step: string, list: readonly CommandArguments[]): Promise<string[]> {
     if (this.login !== null) {
       const [reply] = await this.call([this.login]);
       if (reply.startsWith('-')) throw new MigrationError(`Failed to AUTH to target node: ${reply.slice(1)}`);
@@ -73,7 +73,7 @@ export class ImportLink {
     throw new MigrationError(`The target replied with an error: ${error.replace(/^-(ERR )?/, '')}`);
   }
 
-  private async call(commands: readonly Words[]): Promise<string[]> {
+  private async call(commands: readonly CommandArguments[]): Promise<string[]> {
     try {
       return await this.link.pipeline(commands);
     } catch (error) {

@@ -20,13 +20,13 @@ import { MigrationError } from './migration-job.ts';
 import type { ImportWork, MigrationPlan } from './migration-messages.ts';
 
 const SLOTS_PER_STEP = 256;
-const MAX_NOTE_BYTES = 256 * 1024;
+const MAX_INTENT_BYTES = 256 * 1024;
 
 /**
  * The source's durable record of an ownership switch: the target may claim the slots of `plan` with a configEpoch up to
  * `maxEpoch`.
  */
-export interface SwitchNote {
+export interface SwitchIntent {
   plan: MigrationPlan;
   maxEpoch: number;
 }
@@ -38,7 +38,7 @@ const NOTE = /^([0-9a-f]{40} ){3}\d{1,15}( \d{1,5} \d{1,5})+$/;
  * Serializes a SwitchIntent as the value of a marker key: name, source, target, `maxEpoch`, and the first and last slot
  * of each range.
  */
-export function formatNote({ plan, maxEpoch }: SwitchNote): string {
+export function formatSwitchIntent({ plan, maxEpoch }: SwitchIntent): string {
   return [plan.name, plan.source, plan.target, maxEpoch, ...plan.slots.flat()].join(' ');
 }
 
@@ -46,10 +46,10 @@ export function formatNote({ plan, maxEpoch }: SwitchNote): string {
  * Parses the SwitchIntent in a marker, or returns null. The value is fully validated, because a client may have written
  * the key.
  */
-function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
+function parseSwitchIntent(ks: Keyspace, marker: number): SwitchIntent | null {
   if (ks.typeOf(marker) !== TYPE_STRING) return null;
   ks.value(marker);
-  const text = ks.vBuf.toString('latin1', ks.vStart, Math.min(ks.vEnd, ks.vStart + MAX_NOTE_BYTES));
+  const text = ks.vBuf.toString('latin1', ks.vStart, Math.min(ks.vEnd, ks.vStart + MAX_INTENT_BYTES));
   if (!NOTE.test(text)) return null;
   const [name, source, target, ...words] = text.split(' ');
   const [maxEpoch, ...ends] = words.map(Number);
@@ -75,10 +75,10 @@ export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Pro
  * Returns the slots that contain a marker, and the valid SwitchIntents stored in those markers. Takes all latches
  * several times, each time briefly.
  */
-export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRange[]; notes: SwitchNote[] }> {
+export async function readMarkers({ access }: Acceptor): Promise<{ slots: SlotRange[]; notes: SwitchIntent[] }> {
   const { spaces, shardOfSlot } = access;
   const marked: number[] = [];
-  const notes: (SwitchNote | null)[] = [];
+  const notes: (SwitchIntent | null)[] = [];
   let slots: number[] = [];
   await underAllLatchesSoon(access, () => (slots = slotsWithKeys(access)));
   while (slots.length > 0) {
@@ -89,7 +89,7 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
         const marker = entryOf(ks, key);
         if (marker === 0) continue;
         marked.push(slot);
-        notes.push(noteOf(ks, marker));
+        notes.push(parseSwitchIntent(ks, marker));
       }
     });
   }
@@ -100,7 +100,7 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
  * Cleans up the marked `slots`: deletes only the marker in the slots that are in `kept`, and all keys in the other
  * slots.
  */
-export async function endMarks(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
+export async function cleanUpMarkedSlots(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
   const { effects } = acceptor.features.cluster!;
   const foreign = subtract(slots, kept);
   if (foreign.length > 0) effects.dropKeys(foreign);

@@ -22,7 +22,7 @@ import { keysInSlots } from './record-slots.ts';
 const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
 
 /** Runs one step of an import. Resolves with an error message, or null on success. */
-export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
+export function runImportStep(worker: WorkerThread, work: ImportWork): Promise<string | null> {
   const { slots } = work;
   if (work.type === 'apply') return errorOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
   if (work.type === 'mark') return writeMarkers(worker, slotsIn(slots), WAIT_BITS, work.note);

@@ -3,7 +3,7 @@
  * requests (src/features/cluster/slot-migration).
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';

@@ -138,7 +138,7 @@ export abstract class MigrationJob {
     const { stream } = this.acceptor;
     const offset = stream.changedNow();
     const isReplicated = (): boolean => stream.replicas.all().every((one) => !one.isOnline || one.acked >= offset);
-    if (!isReplicated()) stream.askFor(offset);
+    if (!isReplicated()) stream.requestAck(offset);
     return this.until(isReplicated);
   }
 

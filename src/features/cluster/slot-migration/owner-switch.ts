@@ -11,7 +11,7 @@ import type { BusView } from '../bus/bus-types.ts';
 import { FLAG } from '../bus/packet.ts';
 import { intersect, normalize } from '../bus/slot-ranges.ts';
 import { ImportLink } from './import-link.ts';
-import type { SwitchNote } from './import-marks.ts';
+import type { SwitchIntent } from './import-marks.ts';
 import { MigrationError, nodeOf, ownsAll, ownsAny, POLL_MS } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
@@ -34,7 +34,7 @@ export class OwnerSwitch {
   private isDecided = false;
 
   /** TAKE is sent on `link`. Pass null to resume a switch for which an earlier process may have sent TAKE. */
-  constructor(acceptor: Acceptor, { plan, maxEpoch }: SwitchNote, link: ImportLink | null) {
+  constructor(acceptor: Acceptor, { plan, maxEpoch }: SwitchIntent, link: ImportLink | null) {
     this.acceptor = acceptor;
     this.plan = plan;
     this.slots = normalize(plan.slots);

@@ -1,6 +1,6 @@
 /** Compares the keys of a record with the slots of a migration. */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import type { Args } from '../../../resp/args.ts';

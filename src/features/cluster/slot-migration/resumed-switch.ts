@@ -3,7 +3,7 @@
  * slots. Commands on those slots wait until ownership is decided.
  */
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { endMarks, type SwitchNote } from './import-marks.ts';
+import { cleanUpMarkedSlots, type SwitchIntent } from './import-marks.ts';
 import { MigrationJob } from './migration-job.ts';
 import { OwnerSwitch } from './owner-switch.ts';
 
@@ -14,7 +14,7 @@ import { OwnerSwitch } from './owner-switch.ts';
 export class ResumedSwitch extends MigrationJob {
   private readonly ownerSwitch: OwnerSwitch;
 
-  constructor(acceptor: Acceptor, note: SwitchNote) {
+  constructor(acceptor: Acceptor, note: SwitchIntent) {
     super(
       acceptor,
       { ...note.plan, source: acceptor.features.cluster!.view.nodes[0].id },
@@ -31,7 +31,7 @@ export class ResumedSwitch extends MigrationJob {
       await this.ownerSwitch.decide().finally(() => table.releaseCommands(this.slots));
       await this.ownerSwitch.confirm();
     } finally {
-      await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
+      await cleanUpMarkedSlots(this.acceptor, this.slots, this.view.nodes[0].slots);
     }
   }
 }

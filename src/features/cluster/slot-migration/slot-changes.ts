@@ -5,7 +5,7 @@
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
-import { joinBuffers, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
+import { joinBuffers, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
@@ -62,7 +62,7 @@ export class SlotChanges {
       if (found === 'gone' || found === 'too large') return `The changes in the replication stream are ${found}`;
       if (found === 'command' && !this.copy(records.args)) return FLUSHED;
     }
-    requireRoomToGrow(this.bytes, out.pos);
+    requireMemoryToGrow(this.bytes, out.pos);
     if (out.pos > 0) this.pieces.push(copyOf(out.buf, 0, out.pos));
     this.bytes += out.pos;
     out.rewind(0);

@@ -11,7 +11,7 @@ import { INTEREST, NOTIFY, PROCESS, SHARD } from '../../../storage/shard/shared-
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { FLAG } from '../bus/packet.ts';
 import { ImportLink, WINDOW_BYTES } from './import-link.ts';
-import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
+import { askWorker, formatSwitchIntent, type SwitchIntent } from './import-marks.ts';
 import { type JobReport, MigrationJob, nodeOf, ownsAll, POLL_MS } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 import { OwnerSwitch } from './owner-switch.ts';
@@ -69,7 +69,7 @@ export class SlotExport extends MigrationJob {
       await this.link.describe('BEGIN');
       await this.sendSnapshot();
       await this.catchUp();
-      await this.switchWithNote();
+      await this.switchOwnership();
     } finally {
       this.endChanges();
       this.link.close();
@@ -170,12 +170,12 @@ export class SlotExport extends MigrationJob {
    * Persists a SwitchIntent, then transfers ownership. The intent survives this process, so that after a restart or a
    * failover the source knows that the target may claim the slots (resumed-switch.ts).
    */
-  private async switchWithNote(): Promise<void> {
+  private async switchOwnership(): Promise<void> {
     const { acceptor, plan } = this;
     const note = { plan, maxEpoch: this.view.currentEpoch + EPOCH_MARGIN };
     const slots: SlotRange[] = [[this.slots[0][0], this.slots[0][0]]];
     try {
-      await askWorker(acceptor, { type: 'mark', slots, note: formatNote(note) });
+      await askWorker(acceptor, { type: 'mark', slots, note: formatSwitchIntent(note) });
       await Promise.all([askWorker(acceptor, { type: 'sync', slots }), this.awaitReplicas()]);
       await this.catchUp();
       await this.handOver(note);
@@ -185,7 +185,7 @@ export class SlotExport extends MigrationJob {
     }
   }
 
-  private async handOver(note: SwitchNote): Promise<void> {
+  private async handOver(note: SwitchIntent): Promise<void> {
     const { table } = this.acceptor.features.cluster!;
     const ownerSwitch = new OwnerSwitch(this.acceptor, note, this.link);
     this.enter('failover-paused');

@@ -7,7 +7,7 @@ import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { FLAG } from '../bus/packet.ts';
 import { BusStatus } from '../bus-status.ts';
 import { ImportFrames } from './import-frames.ts';
-import { askWorker, endMarks } from './import-marks.ts';
+import { askWorker, cleanUpMarkedSlots } from './import-marks.ts';
 import { MigrationError, MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
 import type { ImportClient, ImportStep, MigrationPlan } from './migration-messages.ts';
 
@@ -54,7 +54,7 @@ export class SlotImport extends MigrationJob {
     const isOwner = isHolding && ownsAny(this.view.nodes[0], this.slots);
     if (isOwner) table.hidden.remove(this.slots);
     if (isHolding) table.releaseCommands(this.slots);
-    await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
+    await cleanUpMarkedSlots(this.acceptor, this.slots, this.view.nodes[0].slots);
     if (isOwner) return;
     table.hidden.remove(this.slots);
     throw new MigrationError('The slot claim of this node was overridden by a newer config epoch');

@@ -9,7 +9,7 @@ import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusView } from '../bus/bus-types.ts';
 import { FLAG } from '../bus/packet.ts';
 import { hasSlot, intersect, normalize, subtract } from '../bus/slot-ranges.ts';
-import { endMarks, readMarks } from './import-marks.ts';
+import { cleanUpMarkedSlots, readMarkers } from './import-marks.ts';
 import { type JobReport, MigrationError, type MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
 import type {
   ImportClient,
@@ -75,7 +75,7 @@ export class SlotMigrations {
     // Hold all own slots until the markers have been read: a SwitchIntent may forbid serving some of them.
     table.holdCommands(own);
     // Include all slots of each SwitchIntent: a source that died right after the switch has marked only its first slot.
-    const marks = readMarks(acceptor).then(({ slots, notes }) => {
+    const marks = readMarkers(acceptor).then(({ slots, notes }) => {
       return { notes, slots: normalize([...slots, ...notes.flatMap(({ plan }) => plan.slots)]) };
     });
     const swept = marks.then(({ slots, notes }) => {
@@ -83,7 +83,7 @@ export class SlotMigrations {
       for (const job of jobs) if (this.isUndecided(job)) this.start(job);
       table.releaseCommands(own);
       const rest = [...this.running.keys()].reduce((left, job) => subtract(left, job.slots), slots);
-      return rest.length > 0 ? endMarks(acceptor, rest, subtract(rest, this.foreignSlots())) : undefined;
+      return rest.length > 0 ? cleanUpMarkedSlots(acceptor, rest, subtract(rest, this.foreignSlots())) : undefined;
     });
     this.swept = Promise.all([this.swept, swept]);
     acceptor.host.watch(swept);

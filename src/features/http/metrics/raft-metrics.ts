@@ -2,14 +2,14 @@
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { NOBODY } from '../../raft/core/raft-types.ts';
 import { dataAgeMs, isReachable, membersOf, openRegions } from '../../raft/group-view.ts';
-import { MODE, type RegionWords, STATUS } from '../../raft/raft-memory.ts';
+import { MODE, type SharedRegionState, STATUS } from '../../raft/raft-memory.ts';
 import type { MetricText } from './metric-text.ts';
 
 /** Adds the metrics `skein_raft_…`, most of them for each region. Adds nothing without Raft. */
 export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, uptimeMs }: ServerContext): void {
   if (raft === undefined) return;
   const regions = openRegions(raft);
-  const gauge = (name: string, help: string, value: (region: RegionWords) => number): void =>
+  const gauge = (name: string, help: string, value: (region: SharedRegionState) => number): void =>
     metrics.each(`skein_raft_${name}`, 'gauge', help, regions, ({ number }) => ({ region: number }), value);
   gauge('is_leader', 'Whether this node is the leader of the region.', ({ mode }) => +(mode >= MODE.paused));
   gauge('has_leader', 'Whether the region has a leader known to this node.', ({ status }) => +(status[STATUS.leader] !== NOBODY));

@@ -2,7 +2,7 @@
  * The commands that modify the values at a path. A legacy path also modifies all matches, but replies only with the
  * result for the last match.
  */
-import { requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
+import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -62,7 +62,7 @@ export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   // Replay must match the server that wrote the record. Skein journals DEL when it deletes the key, and its earlier
   // versions kept the key.
   const deletesEmptied = !ctx.isRecord || ctx.redisVersion >= REDIS_WITHOUT_EMPTIED_KEYS;
-  if (deletesEmptied && areAllOf(change.root, values)) {
+  if (deletesEmptied && areAllChildrenOf(change.root, values)) {
     ctx.effectDelete(1);
     deleteKey(ctx, entry);
   } else {
@@ -78,7 +78,7 @@ function deleteKey(ctx: CommandContext, entry: number): void {
 }
 
 /** Returns true if `values`, which must be distinct, are all the direct children of a non-empty root. */
-function areAllOf(root: JsonValue, values: readonly JsonValue[]): boolean {
+function areAllChildrenOf(root: JsonValue, values: readonly JsonValue[]): boolean {
   return values.length > 0 && values.every(({ depth }) => depth === 1) && values.length === root.length();
 }
 
@@ -87,9 +87,9 @@ function outermost(values: JsonValue[]): JsonValue[] {
   if (values.every(({ depth }) => depth === values[0].depth)) return values;
   const addresses = new Set(values.map(({ address }) => address));
   return values.filter((value) => {
-    let around = value.parent;
-    while (around !== null && !addresses.has(around.address)) around = around.parent;
-    return around === null;
+    let ancestor = value.parent;
+    while (ancestor !== null && !addresses.has(ancestor.address)) ancestor = ancestor.parent;
+    return ancestor === null;
   });
 }
 
@@ -137,17 +137,17 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
   if (!operand.isNumber) throw new JsonError('ERR bad input number');
   const by = numberOf(operand);
   const isNumber = (value: JsonValue): boolean => value.isNumber;
-  let hasOverflown = false;
+  let hasOverflowed = false;
   const results = change.each(path, ' or does not contains a number', isNumber, (value) => {
     let result = operation(numberOf(value), by);
-    if (isBeyond64Bits(result)) [result, hasOverflown] = [afterOverflow(ctx, result, operation), true];
+    if (isBeyond64Bits(result)) [result, hasOverflowed] = [afterOverflow(ctx, result, operation), true];
     change.plan.replace(value, plainText(formatNumber(result)));
     return result;
   });
   // Journal the resulting value instead of the command if replay could differ: a later replay would not know that Redis
   // wrote an overflowing command, and the last digit of a power can depend on the platform.
   const recordsValue =
-    (hasOverflown && ctx.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
+    (hasOverflowed && ctx.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
   if (recordsValue && !reservePayloadRecord(ctx, ctx.ks, 2 * results.length, change.documentBytes, reply)) return;
   change.commit(event);
   if (recordsValue) ctx.effectValue(1);
@@ -250,7 +250,7 @@ export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter):
     // Once the reply exceeds the client's limit, the command still removes the elements but stops copying them.
     if (!path.isLegacy && poppedBytes > Math.max(ctx.budget.maxReplyBytes, 0)) return null;
     const text = element.copy();
-    requireRoomToGrow(poppedBytes, text.end);
+    requireMemoryToGrow(poppedBytes, text.end);
     poppedBytes += text.end;
     return text;
   });

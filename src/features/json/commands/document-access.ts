@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
-import { heldPath, LEGACY_ROOT } from '../path/parse-path.ts';
+import { parsePathWithBudget, LEGACY_ROOT } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { allMatches } from '../path/select-values.ts';
 import { ChangePlan } from '../store/change-plan.ts';
@@ -36,7 +36,7 @@ const LARGEST_TABLE_BYTES = 128 * 1024;
  * is missing.
  */
 export function pathArgument({ args, budget }: CommandContext, arg: number): Path {
-  return arg < args.count ? heldPath(budget, args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
+  return arg < args.count ? parsePathWithBudget(budget, args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
 }
 
 /**

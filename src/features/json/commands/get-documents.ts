@@ -143,7 +143,7 @@ export function jsonMget(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const { budget } = ctx;
   const out = replyText(budget);
   reply.array(args.count - 2);
-  for (let arg = 1; arg < args.count - 1 && !reply.isCut; arg++) {
+  for (let arg = 1; arg < args.count - 1 && !reply.isTruncated; arg++) {
     const entry = ctx.findRead(arg);
     const { ks } = ctx;
     out.end = 0;

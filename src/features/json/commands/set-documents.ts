@@ -25,7 +25,7 @@ import { type CheckedText, checkTextInSteps } from '../text/check-text.ts';
 import { COLON, type Text } from '../text/compact-text.ts';
 import { withFloatArrays } from '../text/float-arrays.ts';
 import { FLOAT_TYPES, type FloatType } from '../text/float-types.ts';
-import { paidSteps, TextBuffer } from '../text/text-buffer.ts';
+import { chargedSteps, TextBuffer } from '../text/text-buffer.ts';
 import {
   DocumentChange,
   distinctMatches,
@@ -76,7 +76,7 @@ export class LongValue implements ValueSource {
       const { floats } = readOptions(this.args);
       const text = yield* checkTextInSteps({ buf, start: starts[3], end: ends[3] }, sink.ks.hasher);
       this.checked =
-        floats === null ? text : yield* paidSteps(withFloatArrays(text, floats, checkDocumentBytes), sink.spend);
+        floats === null ? text : yield* chargedSteps(withFloatArrays(text, floats, checkDocumentBytes), sink.spend);
       checkDocumentBytes(this.checked.end - this.checked.start);
     } catch (error) {
       if (error instanceof JsonError) this.checked = error;
@@ -139,7 +139,7 @@ function floatTypeArgument(args: Args, arg: number): FloatType {
 function valueToSet(ctx: CommandContext, floats: FloatType | null): CheckedText {
   const text = valueArgument(ctx, 3);
   if (floats === null) return text;
-  return runToEnd(paidSteps(withFloatArrays(text, floats, checkDocumentBytes), (work) => ctx.budget.spend(work)));
+  return runToEnd(chargedSteps(withFloatArrays(text, floats, checkDocumentBytes), (work) => ctx.budget.spend(work)));
 }
 
 /**
@@ -198,7 +198,7 @@ export function reserveDocument(ctx: CommandContext, arg: number, text: Text): v
 /** Stores compact text as a new document and returns its root block. The caller must have reserved the memory. */
 export function createDocument(ks: Keyspace, text: Text): number {
   const docs = documentsOf(ks);
-  if (text.end - text.start <= docs.pieceBytes) return docs.storeText(0, text, 0);
+  if (text.end - text.start <= docs.chunkBytes) return docs.storeText(0, text, 0);
   return runToEnd(new Packer(docs, text, false).document());
 }
 
@@ -210,7 +210,7 @@ export function setDocument(ctx: CommandContext, arg: number, entry: number, tex
   const { ks } = ctx;
   const docs = documentsOf(ks);
   const old = entry === 0 ? 0 : ks.structure(entry);
-  if (old === 0 || docs.word(old, TEXT.references) !== 0 || text.end - text.start > docs.pieceBytes)
+  if (old === 0 || docs.word(old, TEXT.references) !== 0 || text.end - text.start > docs.chunkBytes)
     return linkDocument(ctx, arg, entry, createDocument(ks, text));
   // `setStructure` notifies search indexes of the change, so it is called even if the root block is reused.
   ks.setStructure(ctx.db, entry, docs.storeText(old, text, 0), ENCODING.document);

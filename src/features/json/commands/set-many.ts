@@ -108,7 +108,7 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
     if (change.root === 0 && change.args.length > 1) useDocument(open(ks.structure(change.entry)).copy());
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
-    withinStack(() => planSet(plan, open(root), path, text, null));
+    catchStackOverflow(() => planSet(plan, open(root), path, text, null));
     // JSON.SET replies null when it can set nothing, but JSON.MSET has one reply for all keys and must fail instead. A
     // replayed record must not fail on input that its writer accepted.
     if (plan.isEmpty && !ctx.isRecord) throw missingPath(path);
@@ -127,7 +127,7 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
  * but the documents of earlier keys are already allocated, so any error other than a CommandError would terminate the
  * process.
  */
-function withinStack(plan: () => void): void {
+function catchStackOverflow(plan: () => void): void {
   try {
     plan();
   } catch (error) {

@@ -35,7 +35,7 @@ const cache = new Map<string, Path>();
  * Parses the path in buf[start, end) and charges its heap usage and parsing work to the running command's budget.
  * Throws a CommandError.
  */
-export function heldPath(budget: Budget, buf: Buffer, start: number, end: number): Path {
+export function parsePathWithBudget(budget: Budget, buf: Buffer, start: number, end: number): Path {
   const path = parsePath(buf, start, end);
   budget.hold(path.heapBytes);
   budget.spend(path.work);

@@ -21,7 +21,7 @@ import type { Text } from '../text/compact-text.ts';
 
 export const TEXT = { bytes: 0, references: 1, documentBytes: 2 } as const;
 export const TEXT_HEADER_BYTES = 12;
-export const NODE = { opener: 0, pieces: 1, directory: 2, table: 3, slots: 4, nextId: 5 } as const;
+export const NODE = { opener: 0, chunks: 1, directory: 2, table: 3, slots: 4, nextId: 5 } as const;
 export const NODE_BYTES = 32;
 export const ENTRY = { block: 0, elementsEnd: 1, id: 2 } as const;
 export const ENTRY_WORDS = 3;

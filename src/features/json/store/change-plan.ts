@@ -7,7 +7,7 @@
  */
 
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
+import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
@@ -25,9 +25,9 @@ import {
 } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
-import { type Documents, documentsOf, ENCODING, type Piece, TYPE_JSON } from './documents.ts';
+import { type Documents, documentsOf, ENCODING, type Chunk, TYPE_JSON } from './documents.ts';
 import { ByteCount, type JsonValue, type Place } from './json-value.ts';
-import { type MemoryNeed, maxPieces } from './memory-need.ts';
+import { type MemoryNeed, maxChunks } from './memory-need.ts';
 import { Packer } from './packing.ts';
 import { TextWalk } from './text-walk.ts';
 
@@ -125,10 +125,10 @@ export class ChangePlan {
   removeRange(array: JsonValue, first: number, end: number): void {
     if (first >= end) return;
     const [from, to] = [array.element(first)!, array.element(end - 1)!];
-    for (let piece = from.place.piece; piece <= to.place.piece; piece++) {
-      const place = array.node === 0 ? array.place : array.placeOf(piece);
-      const start = piece === from.place.piece ? from.start : place.start;
-      const last = piece === to.place.piece ? to.end : place.end - 1;
+    for (let chunk = from.place.chunk; chunk <= to.place.chunk; chunk++) {
+      const place = array.node === 0 ? array.place : array.placeOf(chunk);
+      const start = chunk === from.place.chunk ? from.start : place.start;
+      const last = chunk === to.place.chunk ? to.end : place.end - 1;
       this.add(place, { kind: 'remove', start, end: last, text: NO_TEXT, isOfNode: from.isOfNode });
     }
   }
@@ -143,7 +143,7 @@ export class ChangePlan {
   append(value: JsonValue, text: CheckedText): void {
     if (!value.isString) checkDepth(value.depth + 1 + text.depth);
     const isOfNode = value.node !== 0;
-    const place = isOfNode ? value.placeOf(this.docs.pieces(value.node) - 1) : value.place;
+    const place = isOfNode ? value.placeOf(this.docs.chunks(value.node) - 1) : value.place;
     const start = isOfNode ? place.end : value.end - 1;
     const kind = value.isString ? 'replace' : isOfNode ? 'insert' : 'append';
     this.add(place, { kind, start, end: start, text, isOfNode });
@@ -157,13 +157,13 @@ export class ChangePlan {
     // Check only the bytes that the edits add: how much of the old text they replace is not known yet.
     place.budget.checkValue(this.ks, this.addedBytes);
     // Check that the process has memory for the edits' texts, because JSON.MERGE allocates a separate text per edit.
-    requireRoomToGrow(this.addedBytes - bytes, bytes);
+    requireMemoryToGrow(this.addedBytes - bytes, bytes);
     place.budget.spend(bytes);
     place.budget.hold(HEAP_BYTES_PER_EDIT);
-    let pieces = this.nodes.get(place.node);
-    if (pieces === undefined) this.nodes.set(place.node, (pieces = new Map()));
-    let block = pieces.get(place.piece);
-    if (block === undefined) pieces.set(place.piece, (block = { place, edits: [], addedBytes: 0 }));
+    let chunks = this.nodes.get(place.node);
+    if (chunks === undefined) this.nodes.set(place.node, (chunks = new Map()));
+    let block = chunks.get(place.chunk);
+    if (block === undefined) chunks.set(place.chunk, (block = { place, edits: [], addedBytes: 0 }));
     block.edits.push(edit);
     block.addedBytes += bytes;
   }
@@ -171,20 +171,20 @@ export class ChangePlan {
   /** Adds an upper bound on the memory that `apply` allocates to `need`, and returns `need`. */
   addNeed(need: MemoryNeed): MemoryNeed {
     const { docs } = this;
-    for (const [node, pieces] of this.nodes) {
-      let newPieces = 0;
-      for (const block of pieces.values()) {
+    for (const [node, chunks] of this.nodes) {
+      let newChunks = 0;
+      for (const block of chunks.values()) {
         const bytes = block.place.end - block.place.start + block.addedBytes;
         if (bytes > this.rewritten.buf.length) this.rewritten = new TextBuffer(bytes);
-        if (bytes <= docs.pieceBytes) need.addPiece(bytes);
+        if (bytes <= docs.chunkBytes) need.addChunk(bytes);
         else {
           writeEdited(block, this.rewritten, () => {});
           need.addText(docs, this.rewritten);
-          newPieces += maxPieces(docs, this.rewritten.end);
+          newChunks += maxChunks(docs, this.rewritten.end);
         }
       }
-      if (node !== 0) need.add(docs.directoryGrowthBytes(node, newPieces));
-      if (this.isObject(node)) need.add(docs.names.growthBytes(node, this.namesAtMost(node, pieces)));
+      if (node !== 0) need.add(docs.directoryGrowthBytes(node, newChunks));
+      if (this.isObject(node)) need.add(docs.names.growthBytes(node, this.namesAtMost(node, chunks)));
     }
     return need;
   }
@@ -194,9 +194,9 @@ export class ChangePlan {
   }
 
   /** Returns an upper bound on an object node's member count after the edits. Each insert edit adds one member. */
-  private namesAtMost(node: number, pieces: Map<number, BlockEdits>): number {
+  private namesAtMost(node: number, chunks: Map<number, BlockEdits>): number {
     let names = this.docs.elements(node);
-    for (const { edits } of pieces.values())
+    for (const { edits } of chunks.values())
       for (const edit of edits) if (edit.isOfNode && edit.kind === 'insert') names++;
     return names;
   }
@@ -206,9 +206,9 @@ export class ChangePlan {
   /** Applies the edits and returns the root block, which may differ from the original one. */
   apply(): number {
     const { docs } = this;
-    for (const [node, pieces] of this.nodes) {
-      if (node === 0) this.rewriteRoot(pieces.get(0)!);
-      else this.rewriteNode(node, pieces);
+    for (const [node, chunks] of this.nodes) {
+      if (node === 0) this.rewriteRoot(chunks.get(0)!);
+      else this.rewriteNode(node, chunks);
     }
     for (const node of this.dropped) this.documentBytes -= this.textBytesOf(node) - REFERENCE_BYTES;
     docs.setWord(this.root, TEXT.documentBytes, this.documentBytes);
@@ -238,28 +238,28 @@ export class ChangePlan {
   private rewriteRoot(block: BlockEdits): void {
     const { docs, rewritten } = this;
     const references = this.splice(block, () => {});
-    if (rewritten.end <= docs.pieceBytes) this.root = docs.storeText(this.root, rewritten, references);
+    if (rewritten.end <= docs.chunkBytes) this.root = docs.storeText(this.root, rewritten, references);
     else {
       docs.arena.release(this.root);
       this.root = runToEnd(new Packer(docs, rewritten, references > 0).document());
     }
   }
 
-  private rewriteNode(node: number, pieces: Map<number, BlockEdits>): void {
+  private rewriteNode(node: number, chunks: Map<number, BlockEdits>): void {
     const { docs } = this;
     const wasEmpty = docs.elements(node) === 0;
-    if (this.isObject(node)) docs.names.grow(node, this.namesAtMost(node, pieces));
+    if (this.isObject(node)) docs.names.grow(node, this.namesAtMost(node, chunks));
     let [first, last] = [Number.POSITIVE_INFINITY, 0];
-    for (const piece of pieces.keys()) [first, last] = [Math.min(first, piece), Math.max(last, piece)];
-    const result: Piece[] = [];
-    for (let piece = first; piece <= last; piece++) {
-      const block = pieces.get(piece);
-      if (block === undefined) result.push(docs.piece(node, piece));
-      else for (const one of this.rewritePiece(block)) result.push(one);
+    for (const chunk of chunks.keys()) [first, last] = [Math.min(first, chunk), Math.max(last, chunk)];
+    const result: Chunk[] = [];
+    for (let chunk = first; chunk <= last; chunk++) {
+      const block = chunks.get(chunk);
+      if (block === undefined) result.push(docs.chunk(node, chunk));
+      else for (const one of this.rewriteChunk(block)) result.push(one);
     }
-    if (result.length === 0 && last + 1 - first === docs.pieces(node))
-      result.push({ block: docs.storeText(0, NO_TEXT, 0), elements: 0, id: docs.newPieceId(node) });
-    docs.splicePieces(node, first, last + 1, result);
+    if (result.length === 0 && last + 1 - first === docs.chunks(node))
+      result.push({ block: docs.storeText(0, NO_TEXT, 0), elements: 0, id: docs.newChunkId(node) });
+    docs.spliceChunks(node, first, last + 1, result);
     // A node's closing bracket replaces its trailing comma. An empty node has no such comma, so the bracket adds one
     // byte.
     this.documentBytes += Number(docs.elements(node) === 0) - Number(wasEmpty);
@@ -269,22 +269,22 @@ export class ChangePlan {
    * Applies the edits to one chunk and returns the chunks that replace it: none if it became empty, several if it grew
    * too long.
    */
-  private rewritePiece(edits: BlockEdits): Piece[] {
+  private rewriteChunk(edits: BlockEdits): Chunk[] {
     const { docs, rewritten } = this;
-    const { node, piece } = edits.place;
-    let { block, elements, id } = docs.piece(node, piece);
+    const { node, chunk } = edits.place;
+    let { block, elements, id } = docs.chunk(node, chunk);
     const references = this.splice(edits, (text, sign) => {
       elements += sign * this.register(node, id, text, sign);
     });
-    if (rewritten.end > 0 && rewritten.end <= docs.pieceBytes)
+    if (rewritten.end > 0 && rewritten.end <= docs.chunkBytes)
       return [{ block: docs.storeText(block, rewritten, references), elements, id }];
     docs.arena.release(block);
     if (this.isObject(node)) this.register(node, id, rewritten, -1);
     // Split the last chunk into full chunks, which suits appending. Split any other chunk in half, so that the next
     // insertion does not split it again.
-    const isLast = piece === docs.pieces(node) - 1;
-    const isHalved = !isLast && rewritten.end < 2 * docs.pieceBytes;
-    const targetBytes = isHalved ? Math.ceil(rewritten.end / 2) : docs.pieceBytes;
+    const isLast = chunk === docs.chunks(node) - 1;
+    const isHalved = !isLast && rewritten.end < 2 * docs.chunkBytes;
+    const targetBytes = isHalved ? Math.ceil(rewritten.end / 2) : docs.chunkBytes;
     return new Packer(docs, rewritten, references > 0).split(node, targetBytes);
   }
 

@@ -18,12 +18,12 @@ export const TYPE_JSON = 7;
  * after an update has removed it.
  */
 export const ENCODING = { document: 0, node: 1 } as const;
-const PIECE_BYTES = 8180;
+const CHUNK_BYTES = 8180;
 /** Freeing a chunk that contains references requires a scan, which costs about as much as freeing this many blocks. */
 const SCAN_COST = 8;
 
 /** An entry of a node's directory: a chunk's text block, its element count and its id. */
-export interface Piece {
+export interface Chunk {
   readonly block: number;
   readonly elements: number;
   readonly id: number;
@@ -45,7 +45,7 @@ export class Documents extends Blocks implements ValueKind {
    * The maximum text length of a chunk. A longer value becomes a node, and a longer chunk is split. With its header, a
    * full chunk takes 8 KiB. Tests lower this value.
    */
-  pieceBytes = PIECE_BYTES;
+  chunkBytes = CHUNK_BYTES;
 
   constructor(arena: Arena, hasher: HalfSipHash) {
     super(arena);
@@ -62,39 +62,39 @@ export class Documents extends Blocks implements ValueKind {
     return node;
   }
 
-  newPieceId(node: number): number {
+  newChunkId(node: number): number {
     // Ids wrap around after 2^32 splits. Skip 0, which marks a free slot in the name table.
     const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
     this.setWord(node, NODE.nextId, id);
     return id;
   }
 
-  pieces(node: number): number {
-    return this.word(node, NODE.pieces);
+  chunks(node: number): number {
+    return this.word(node, NODE.chunks);
   }
 
   /** Returns one field (an ENTRY index) of the directory entry of a chunk. */
-  entry(node: number, piece: number, field: number): number {
-    return this.word(this.word(node, NODE.directory), piece * ENTRY_WORDS + field);
+  entry(node: number, chunk: number, field: number): number {
+    return this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + field);
   }
 
   /** Returns the total number of elements in the chunks before the given chunk index. */
-  elementsBefore(node: number, piece: number): number {
-    return piece === 0 ? 0 : this.entry(node, piece - 1, ENTRY.elementsEnd);
+  elementsBefore(node: number, chunk: number): number {
+    return chunk === 0 ? 0 : this.entry(node, chunk - 1, ENTRY.elementsEnd);
   }
 
   elements(node: number): number {
-    return this.elementsBefore(node, this.pieces(node));
+    return this.elementsBefore(node, this.chunks(node));
   }
 
-  piece(node: number, piece: number): Piece {
-    const elements = this.elementsBefore(node, piece + 1) - this.elementsBefore(node, piece);
-    return { block: this.entry(node, piece, ENTRY.block), elements, id: this.entry(node, piece, ENTRY.id) };
+  chunk(node: number, chunk: number): Chunk {
+    const elements = this.elementsBefore(node, chunk + 1) - this.elementsBefore(node, chunk);
+    return { block: this.entry(node, chunk, ENTRY.block), elements, id: this.entry(node, chunk, ENTRY.id) };
   }
 
   /** Returns the index of the chunk that contains element `index`, found by binary search. */
-  pieceWithElement(node: number, index: number): number {
-    let [low, high] = [0, this.pieces(node) - 1];
+  chunkWithElement(node: number, index: number): number {
+    let [low, high] = [0, this.chunks(node) - 1];
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.entry(node, middle, ENTRY.elementsEnd) > index) high = middle;
@@ -107,14 +107,14 @@ export class Documents extends Blocks implements ValueKind {
    * Returns the index of the chunk with this id. Ids are assigned sequentially, so the search starts at the index that
    * the chunk would have if no chunk had been split or removed.
    */
-  pieceWithId(node: number, id: number): number {
+  chunkWithId(node: number, id: number): number {
     const directory = this.word(node, NODE.directory);
-    const pieces = this.pieces(node);
-    const guess = Math.min((id - 1) >>> 0, pieces - 1);
-    for (let distance = 0; distance < pieces; distance++) {
-      const [before, behind] = [guess - distance, guess + distance];
+    const chunks = this.chunks(node);
+    const guess = Math.min((id - 1) >>> 0, chunks - 1);
+    for (let distance = 0; distance < chunks; distance++) {
+      const [before, after] = [guess - distance, guess + distance];
       if (before >= 0 && this.word(directory, before * ENTRY_WORDS + ENTRY.id) === id) return before;
-      if (behind < pieces && this.word(directory, behind * ENTRY_WORDS + ENTRY.id) === id) return behind;
+      if (after < chunks && this.word(directory, after * ENTRY_WORDS + ENTRY.id) === id) return after;
     }
     throw new Error('the name table of a JSON object refers to a chunk that is not in its directory');
   }
@@ -123,37 +123,37 @@ export class Documents extends Blocks implements ValueKind {
    * Replaces the directory entries [first, end) with `added`, and updates the cumulative element counts. Does not free
    * the replaced chunks.
    */
-  splicePieces(node: number, first: number, end: number, added: readonly Piece[]): void {
-    const pieces = this.pieces(node);
-    const count = pieces - (end - first) + added.length;
+  spliceChunks(node: number, first: number, end: number, added: readonly Chunk[]): void {
+    const chunks = this.chunks(node);
+    const count = chunks - (end - first) + added.length;
     const oldEnd = this.elementsBefore(node, end);
     let elementsEnd = this.elementsBefore(node, first);
     const growth = added.reduce((sum, { elements }) => sum + elements, elementsEnd) - oldEnd;
-    const touched = count === pieces && growth === 0 ? end : Math.max(count, pieces);
+    const touched = count === chunks && growth === 0 ? end : Math.max(count, chunks);
     const words = this.changeWords(this.directoryFor(node, count), first * ENTRY_WORDS, touched * ENTRY_WORDS);
     const tail = added.length * ENTRY_WORDS;
-    if (count !== pieces) words.copyWithin(tail, (end - first) * ENTRY_WORDS, (pieces - first) * ENTRY_WORDS);
+    if (count !== chunks) words.copyWithin(tail, (end - first) * ENTRY_WORDS, (chunks - first) * ENTRY_WORDS);
     for (const [i, { block, elements, id }] of added.entries()) {
       words[i * ENTRY_WORDS + ENTRY.block] = block;
       words[i * ENTRY_WORDS + ENTRY.elementsEnd] = elementsEnd += elements;
       words[i * ENTRY_WORDS + ENTRY.id] = id;
     }
     if (growth !== 0) for (let at = tail + ENTRY.elementsEnd; at < words.length; at += ENTRY_WORDS) words[at] += growth;
-    if (count !== pieces) this.setWord(node, NODE.pieces, count);
+    if (count !== chunks) this.setWord(node, NODE.chunks, count);
   }
 
   /**
    * Returns an upper bound on the bytes allocated when the directory grows by the given number of entries, excluding
    * the per-chunk share that MemoryNeed already counts.
    */
-  directoryGrowthBytes(node: number, pieces: number): number {
-    const bytes = (this.pieces(node) + pieces) * ENTRY_WORDS * 4;
+  directoryGrowthBytes(node: number, chunks: number): number {
+    const bytes = (this.chunks(node) + chunks) * ENTRY_WORDS * 4;
     return bytes > this.arena.blockBytes(this.word(node, NODE.directory)) ? 2 * bytes : 0;
   }
 
-  private directoryFor(node: number, pieces: number): number {
+  private directoryFor(node: number, chunks: number): number {
     const directory = this.word(node, NODE.directory);
-    return pieces * ENTRY_WORDS * 4 <= this.arena.blockBytes(directory) ? directory : this.moveDirectory(node, pieces);
+    return chunks * ENTRY_WORDS * 4 <= this.arena.blockBytes(directory) ? directory : this.moveDirectory(node, chunks);
   }
 
   /**
@@ -161,17 +161,17 @@ export class Documents extends Blocks implements ValueKind {
    * reservation in the arena.
    */
   shrinkDirectory(node: number): void {
-    const bytes = this.pieces(node) * ENTRY_WORDS * 4;
+    const bytes = this.chunks(node) * ENTRY_WORDS * 4;
     const isSparse = 4 * bytes < this.arena.blockBytes(this.word(node, NODE.directory));
-    if (isSparse && this.arena.reserve(2 * bytes)) this.moveDirectory(node, this.pieces(node));
+    if (isSparse && this.arena.reserve(2 * bytes)) this.moveDirectory(node, this.chunks(node));
   }
 
   /** Reallocates the directory with capacity for 1.5 times the given number of entries. Returns the new block. */
-  private moveDirectory(node: number, pieces: number): number {
+  private moveDirectory(node: number, chunks: number): number {
     const { arena } = this;
     const old = this.word(node, NODE.directory);
-    const used = this.pieces(node) * ENTRY_WORDS * 4;
-    const directory = arena.allocate(pieces * ENTRY_WORDS * 6);
+    const used = this.chunks(node) * ENTRY_WORDS * 4;
+    const directory = arena.allocate(chunks * ENTRY_WORDS * 6);
     arena.bytesOf(old, used).copy(arena.bytesOf(directory, used));
     arena.release(old);
     this.setWord(node, NODE.directory, directory);
@@ -195,8 +195,8 @@ export class Documents extends Blocks implements ValueKind {
   nodeMemory(node: number): number {
     let bytes = NODE_BYTES + this.arena.blockBytes(this.word(node, NODE.directory));
     if (this.word(node, NODE.table) !== 0) bytes += this.arena.blockBytes(this.word(node, NODE.table));
-    for (let piece = this.pieces(node) - 1; piece >= 0; piece--)
-      bytes += this.textMemory(this.entry(node, piece, ENTRY.block));
+    for (let chunk = this.chunks(node) - 1; chunk >= 0; chunk--)
+      bytes += this.textMemory(this.entry(node, chunk, ENTRY.block));
     return bytes;
   }
 
@@ -221,7 +221,7 @@ export class Documents extends Blocks implements ValueKind {
 
   freeEffort(root: number, encoding: number): number {
     if (encoding === ENCODING.node) return Number.POSITIVE_INFINITY;
-    return this.word(root, TEXT.references) === 0 ? 1 : this.documentBytes(root) / this.pieceBytes;
+    return this.word(root, TEXT.references) === 0 ? 1 : this.documentBytes(root) / this.chunkBytes;
   }
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
@@ -247,11 +247,11 @@ export class Documents extends Blocks implements ValueKind {
   }
 
   private releaseNode(node: number, budget: number): number {
-    for (let piece = this.pieces(node) - 1; piece >= 0; piece--) {
+    for (let chunk = this.chunks(node) - 1; chunk >= 0; chunk--) {
       if (budget === 0) return -1;
-      budget = this.releaseText(this.entry(node, piece, ENTRY.block), budget);
+      budget = this.releaseText(this.entry(node, chunk, ENTRY.block), budget);
       if (budget < 0) return -1;
-      this.setWord(node, NODE.pieces, piece);
+      this.setWord(node, NODE.chunks, chunk);
     }
     if (this.word(node, NODE.table) !== 0) this.arena.release(this.word(node, NODE.table));
     this.arena.release(this.word(node, NODE.directory));
@@ -281,11 +281,11 @@ export class Documents extends Blocks implements ValueKind {
   private defragmentNode(node: number, mover: BlockMover): boolean {
     mover.moveAt(node, NODE.table);
     const directory = mover.moveAt(node, NODE.directory);
-    const pieces = this.pieces(node);
-    return mover.repeat((piece) => {
-      if (piece >= pieces) return 0;
-      const block = mover.moveAt(directory, piece * ENTRY_WORDS + ENTRY.block);
-      return this.defragment(block, mover) ? null : (piece + 1) % pieces;
+    const chunks = this.chunks(node);
+    return mover.repeat((chunk) => {
+      if (chunk >= chunks) return 0;
+      const block = mover.moveAt(directory, chunk * ENTRY_WORDS + ENTRY.block);
+      return this.defragment(block, mover) ? null : (chunk + 1) % chunks;
     });
   }
 }

@@ -41,7 +41,7 @@ export interface Place extends Text {
   readonly budget: Budget;
   readonly block: number;
   readonly node: number;
-  readonly piece: number;
+  readonly chunk: number;
 }
 
 /** A callback for iterating over values. Returns true to stop the iteration. */
@@ -87,7 +87,7 @@ export class JsonValue implements Text {
   }
 
   static ofText(docs: Documents, { buf, start, end }: Text, budget: Budget, block = 0): JsonValue {
-    return new JsonValue({ buf, start, end, docs, budget, block, node: 0, piece: 0 }, start, start, end, null);
+    return new JsonValue({ buf, start, end, docs, budget, block, node: 0, chunk: 0 }, start, start, end, null);
   }
 
   /**
@@ -165,11 +165,11 @@ export class JsonValue implements Text {
   }
 
   /** Returns the text of one chunk of this value's node. */
-  placeOf(piece: number): Place {
+  placeOf(chunk: number): Place {
     const { docs, budget } = this.place;
-    const block = docs.entry(this.node, piece, ENTRY.block);
+    const block = docs.entry(this.node, chunk, ENTRY.block);
     const { buf, start, end } = docs.text(block);
-    return { buf, start, end, docs, budget, block, node: this.node, piece };
+    return { buf, start, end, docs, budget, block, node: this.node, chunk };
   }
 
   /**
@@ -180,9 +180,9 @@ export class JsonValue implements Text {
     if (!this.isArray && !this.isObject) return false;
     if (this.node === 0) return this.eachIn(this.place, this.start + 1, this.end - 1, first, visit);
     const { docs } = this.place;
-    for (let piece = docs.pieceWithElement(this.node, first); piece < docs.pieces(this.node); piece++) {
-      const place = this.placeOf(piece);
-      if (this.eachIn(place, place.start, place.end, first - docs.elementsBefore(this.node, piece), visit)) return true;
+    for (let chunk = docs.chunkWithElement(this.node, first); chunk < docs.chunks(this.node); chunk++) {
+      const place = this.placeOf(chunk);
+      if (this.eachIn(place, place.start, place.end, first - docs.elementsBefore(this.node, chunk), visit)) return true;
     }
     return false;
   }
@@ -222,8 +222,8 @@ export class JsonValue implements Text {
     if (this.node === 0) return this.memberIn(this.place, this.start + 1, this.end - 1, name);
     const { docs, budget } = this.place;
     budget.spend(name.end - name.start + WORK_PER_VALUE);
-    for (const id of docs.names.piecesWith(this.node, docs.hasher.hash(name.buf, name.start, name.end))) {
-      const place = this.placeOf(docs.pieceWithId(this.node, id));
+    for (const id of docs.names.chunksWith(this.node, docs.hasher.hash(name.buf, name.start, name.end))) {
+      const place = this.placeOf(docs.chunkWithId(this.node, id));
       const found = this.memberIn(place, place.start, place.end, name);
       if (found !== null) return found;
     }

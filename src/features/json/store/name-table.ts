@@ -77,7 +77,7 @@ export class NameTables {
   }
 
   /** Returns the ids of the chunks that contain a name with this hash. */
-  piecesWith(node: number, hash: number): number[] {
+  chunksWith(node: number, hash: number): number[] {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
     const slots = blocks.word(node, NODE.slots);

@@ -19,7 +19,7 @@ import {
 } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
-import type { Documents, Piece } from './documents.ts';
+import type { Documents, Chunk } from './documents.ts';
 
 /** The memory to reserve for a new node and for a chunk's header. */
 const BYTES_PER_LEVEL = 256;
@@ -63,23 +63,23 @@ export class Packer {
    * Splits the text of an oversized chunk of `node` into chunks of about `targetBytes`. Returns their directory
    * entries, which the caller must insert.
    */
-  split(node: number, targetBytes: number): Piece[] {
-    const pieces: Piece[] = [];
-    runToEnd(this.cut(node, targetBytes, (piece) => pieces.push(piece)));
-    return pieces;
+  split(node: number, targetBytes: number): Chunk[] {
+    const chunks: Chunk[] = [];
+    runToEnd(this.cut(node, targetBytes, (chunk) => chunks.push(chunk)));
+    return chunks;
   }
 
   /** Fills a new node with the value that starts at `at`, and advances past that value. */
   private *fill(node: number): Generator<void, void> {
     const { docs } = this;
     this.at++;
-    yield* this.cut(node, docs.pieceBytes, (piece) => {
-      docs.splicePieces(node, docs.pieces(node), docs.pieces(node), [piece]);
+    yield* this.cut(node, docs.chunkBytes, (chunk) => {
+      docs.spliceChunks(node, docs.chunks(node), docs.chunks(node), [chunk]);
     });
     this.at++;
   }
 
-  private *cut(node: number, targetBytes: number, add: (piece: Piece) => void): Generator<void, void> {
+  private *cut(node: number, targetBytes: number, add: (chunk: Chunk) => void): Generator<void, void> {
     const { docs, buf } = this;
     const opener = docs.word(node, NODE.opener);
     const closer = closerOf(opener);
@@ -93,7 +93,7 @@ export class Packer {
       const growth = docs.directoryGrowthBytes(node, 1) + docs.names.growthBytes(node, names);
       this.reserve(this.at - start + growth + BYTES_PER_LEVEL);
       const child = hasChild ? docs.createNode(buf[this.at]) : 0;
-      const id = docs.newPieceId(node);
+      const id = docs.newChunkId(node);
       docs.names.grow(node, names);
       for (const hash of hashes ?? []) docs.names.add(node, hash, id);
       add({ block: this.store(start, this.at, child, opener !== QUOTE), elements: Math.abs(elements), id });
@@ -141,7 +141,7 @@ export class Packer {
     const { buf, end } = this;
     const first = buf[start];
     if (first !== QUOTE && first !== OPEN_ARRAY && first !== OPEN_OBJECT) return skipValue(buf, start, end);
-    const limit = Math.min(start + this.docs.pieceBytes, end);
+    const limit = Math.min(start + this.docs.chunkBytes, end);
     const valueEnd = skipValue(buf, start, limit);
     return valueEnd > limit ? -1 : valueEnd;
   }

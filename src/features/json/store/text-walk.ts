@@ -22,7 +22,7 @@ import {
  */
 interface Position {
   readonly node: number;
-  piece: number;
+  chunk: number;
   offset: number;
 }
 
@@ -46,12 +46,12 @@ export class TextWalk {
 
   beginDocument(root: number): void {
     this.root = root;
-    this.positions = [{ node: 0, piece: 0, offset: 0 }];
+    this.positions = [{ node: 0, chunk: 0, offset: 0 }];
   }
 
   beginNode(node: number): void {
     this.out.byte(this.word(node, NODE.opener));
-    this.positions.push({ node, piece: 0, offset: 0 });
+    this.positions.push({ node, chunk: 0, offset: 0 });
   }
 
   /** Writes up to `budget` runs of text. Returns true while there are more. */
@@ -62,11 +62,11 @@ export class TextWalk {
 
   /** Writes one run: the text up to the next reference or the end of the block. */
   private writeRun(position: Position): void {
-    const { node, piece } = position;
-    const isLast = node === 0 || piece === this.word(node, NODE.pieces) - 1;
+    const { node, chunk } = position;
+    const isLast = node === 0 || chunk === this.word(node, NODE.chunks) - 1;
     const opener = node === 0 ? QUOTE : this.word(node, NODE.opener);
     const block =
-      node === 0 ? this.root : this.word(this.word(node, NODE.directory), piece * ENTRY_WORDS + ENTRY.block);
+      node === 0 ? this.root : this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + ENTRY.block);
     const hasReferences = this.word(block, TEXT.references) !== 0;
     const bytes = this.word(block, TEXT.bytes);
     const { buf, byte } = this.view;
@@ -82,7 +82,7 @@ export class TextWalk {
       if (node !== 0) this.out.byte(closerOf(opener));
       this.positions.pop();
     } else {
-      position.piece++;
+      position.chunk++;
       position.offset = 0;
     }
   }

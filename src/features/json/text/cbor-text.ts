@@ -36,7 +36,7 @@ const OPTIONS = {
 const LONG_STRING = 0x7a;
 const HUGE_STRING = 0x7b;
 const LONG_STRING_HEAD_BYTES = 5;
-const STRING_PIECE_BYTES = 16 * 1024;
+const STRING_CHUNK_BYTES = 16 * 1024;
 const WORK_PER_TOKEN = 24;
 const WORK_PER_STRING_BYTE = 4;
 
@@ -163,10 +163,10 @@ class CborReader {
     const end = start > bytes.length ? start : start + bytes.readUInt32BE(start - 4);
     if (end > bytes.length) throw new JsonError('a CBOR string is truncated');
     out.byte(QUOTE);
-    for (let at = start; at < end; at += STRING_PIECE_BYTES) {
+    for (let at = start; at < end; at += STRING_CHUNK_BYTES) {
       // Decoding as latin1 passes UTF-8 bytes through unchanged, even if a chunk ends inside a character.
-      const piece = bytes.toString('latin1', at, Math.min(at + STRING_PIECE_BYTES, end));
-      const escaped = Buffer.from(JSON.stringify(piece), 'latin1');
+      const chunk = bytes.toString('latin1', at, Math.min(at + STRING_CHUNK_BYTES, end));
+      const escaped = Buffer.from(JSON.stringify(chunk), 'latin1');
       out.raw(escaped, 1, escaped.length - 1);
       if (out.endsStep(escaped.length * WORK_PER_STRING_BYTE)) yield out.takeWork();
     }

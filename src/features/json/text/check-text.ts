@@ -6,13 +6,13 @@
 
 import { isUtf8 } from 'node:buffer';
 import { LastView } from '../../../../native-free-shm/bytes.ts';
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
 import { keepMembers, keptMembers, mayHaveEqualNames } from './equal-names.ts';
 import { TextBuffer } from './text-buffer.ts';
-import { usualDepth } from './usual-text.ts';
+import { fastPathDepth } from './usual-text.ts';
 
 /** Validated compact text, with its maximum nesting depth of arrays and objects. */
 export interface CheckedText extends Text {
@@ -42,14 +42,14 @@ class OpenValues {
   readonly escapes = new Int32Array(MAX_DEPTH);
   /** These arrays hold each member's offset in the result, and a cheap hash of its name. */
   starts = new Int32Array(KEPT_MEMBERS);
-  marks = new Int32Array(KEPT_MEMBERS);
+  nameHashes = new Int32Array(KEPT_MEMBERS);
 
   growMembers(): void {
-    const { starts, marks } = this;
+    const { starts, nameHashes } = this;
     // Both arrays are replaced in one assignment, so their lengths stay equal if an allocation fails.
-    [this.starts, this.marks] = [newArray(Int32Array, 2 * starts.length), newArray(Int32Array, 2 * starts.length)];
+    [this.starts, this.nameHashes] = [newArray(Int32Array, 2 * starts.length), newArray(Int32Array, 2 * starts.length)];
     this.starts.set(starts);
-    this.marks.set(marks);
+    this.nameHashes.set(nameHashes);
   }
 }
 
@@ -61,7 +61,7 @@ let reused: OpenValues | null = null;
  * and column of a syntax error.
  */
 export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
-  const depth = usualDepth(buf, views.of(buf), start, end);
+  const depth = fastPathDepth(buf, views.of(buf), start, end);
   return depth < 0 ? checkFully(buf, start, end, hasher) : { buf, start, end, depth };
 }
 
@@ -222,7 +222,7 @@ class TextCheck {
     if (this.peek(at) !== 125) this.fail('expected `,` or `}`', at);
     // The name hashes are computed from the raw input, where equal names can be escaped differently. So always check
     // for duplicates if an escape was rewritten inside this object.
-    if (this.escapes !== this.open.escapes[level] || mayHaveEqualNames(this.open.marks, first, this.members))
+    if (this.escapes !== this.open.escapes[level] || mayHaveEqualNames(this.open.nameHashes, first, this.members))
       this.dropEqualNames(first, at);
     this.members = first;
   }
@@ -234,14 +234,14 @@ class TextCheck {
     const member = this.members++;
     if (member === open.starts.length) open.growMembers();
     open.starts[member] = start - this.copied + (this.out === null ? 0 : this.out.end);
-    let mark = 0;
+    let nameHash = 0;
     let at = start + 1;
     // Fast path: most names contain only plain ASCII, and are scanned and hashed in a single pass.
     for (; at < end && buf[at] > 34 && buf[at] < 128 && buf[at] !== 92; at++)
-      mark = (Math.imul(mark, 31) + buf[at]) | 0;
+      nameHash = (Math.imul(nameHash, 31) + buf[at]) | 0;
     if (this.peek(at) !== 34)
-      for (const quote = this.string(at) - 1; at < quote; at++) mark = (Math.imul(mark, 31) + buf[at]) | 0;
-    open.marks[member] = mark;
+      for (const quote = this.string(at) - 1; at < quote; at++) nameHash = (Math.imul(nameHash, 31) + buf[at]) | 0;
+    open.nameHashes[member] = nameHash;
     return this.peek(at + 1) === 58 ? at + 2 : this.expect(at + 1, 58, 'expected `:`') + 1;
   }
 

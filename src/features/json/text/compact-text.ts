@@ -3,7 +3,7 @@
  * Stored text may also contain references in place of values (store/blocks.ts). These functions do not validate their
  * input.
  */
-import { newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 
 export const QUOTE = 34;
 export const COMMA = 44;

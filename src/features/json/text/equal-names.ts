@@ -4,7 +4,7 @@
  */
 
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
@@ -25,25 +25,25 @@ const seenBits = new Int32Array(512);
  * Returns false only if an object certainly has no duplicate names. The array's range [first, end) contains a cheap
  * hash of each name.
  */
-export function mayHaveEqualNames(marks: Int32Array, first: number, end: number): boolean {
-  if (end - first > FEW_MEMBERS) return end - first > MANY_MEMBERS || mayHaveEqualAmongMany(marks, first, end);
+export function mayHaveEqualNames(nameHashes: Int32Array, first: number, end: number): boolean {
+  if (end - first > FEW_MEMBERS) return end - first > MANY_MEMBERS || mayHaveEqualAmongMany(nameHashes, first, end);
   // Each hash sets one bit. A hash is compared with the earlier hashes only if its bit is already set.
   let seen = 0;
   for (let i = first; i < end; i++) {
-    const bit = 1 << (Math.imul(marks[i], 0x9e3779b1) >>> 27);
-    if ((seen & bit) !== 0) for (let k = first; k < i; k++) if (marks[k] === marks[i]) return true;
+    const bit = 1 << (Math.imul(nameHashes[i], 0x9e3779b1) >>> 27);
+    if ((seen & bit) !== 0) for (let k = first; k < i; k++) if (nameHashes[k] === nameHashes[i]) return true;
     seen |= bit;
   }
   return false;
 }
 
-function mayHaveEqualAmongMany(marks: Int32Array, first: number, end: number): boolean {
+function mayHaveEqualAmongMany(nameHashes: Int32Array, first: number, end: number): boolean {
   seenBits.fill(0);
   for (let i = first, searches = 0; i < end; i++) {
-    const index = Math.imul(marks[i] ^ (marks[i] >>> 15), 0x9e3779b1) >>> 18;
+    const index = Math.imul(nameHashes[i] ^ (nameHashes[i] >>> 15), 0x9e3779b1) >>> 18;
     const bit = 1 << (index & 31);
     const isSeen = (seenBits[index >> 5] & bit) !== 0;
-    if (isSeen && (++searches > MAX_SEARCHES || marks.indexOf(marks[i], first) < i)) return true;
+    if (isSeen && (++searches > MAX_SEARCHES || nameHashes.indexOf(nameHashes[i], first) < i)) return true;
     seenBits[index >> 5] |= bit;
   }
   return false;

@@ -1,5 +1,5 @@
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import { newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import type { Text } from './compact-text.ts';
 
@@ -84,7 +84,7 @@ export class ConvertedText extends TextBuffer {
 }
 
 /** Runs the steps of a conversion, and passes the work of each to `spend`. */
-export function* paidSteps<Result>(
+export function* chargedSteps<Result>(
   steps: Generator<number, Result>,
   spend: (work: number) => void,
 ): Generator<void, Result> {

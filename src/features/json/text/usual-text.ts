@@ -23,7 +23,7 @@ const OPEN_OBJECT = 123;
 const CLOSE_OBJECT = 125;
 
 /** The value that the functions in this file return when they bail out. */
-const UNUSUAL = -1;
+const BAIL_OUT = -1;
 /** The value of `firstMember` in an array. */
 const ARRAY = -1;
 const TOP_BITS = 0x80808080 | 0;
@@ -36,7 +36,7 @@ const LETTERS = { true: 0x65757274, alse: 0x65736c61, null: 0x6c6c756e } as cons
 /** The stack of saved `firstMember` values of the enclosing arrays and objects. */
 const outerFirstMembers = new Int32Array(MAX_DEPTH);
 /** A stack with a cheap hash of each member name in the open objects. */
-const marks = new Int32Array(MAX_OPEN_MEMBERS);
+const nameHashes = new Int32Array(MAX_OPEN_MEMBERS);
 /**
  * The bitwise OR of all words that `skipRestOfString` has read. Its top bits show whether the text contains non-ASCII
  * bytes.
@@ -47,11 +47,11 @@ let stringBits = 0;
  * Returns the nesting depth of the compact array or object in buf[start, end), or -1 if the full validator is needed.
  * `view` must cover the same bytes as `buf`.
  */
-export function usualDepth(buf: Buffer, view: DataView, start: number, end: number): number {
-  if (end - start < 2 || !isOpener(buf[start]) || buf[end - 1] !== closerOf(buf[start])) return UNUSUAL;
+export function fastPathDepth(buf: Buffer, view: DataView, start: number, end: number): number {
+  if (end - start < 2 || !isOpener(buf[start]) || buf[end - 1] !== closerOf(buf[start])) return BAIL_OUT;
   stringBits = 0;
   const depth = depthOfValues(buf, view, start, end);
-  return depth === UNUSUAL || (stringBits & TOP_BITS) === 0 || isUtf8(buf.subarray(start, end)) ? depth : UNUSUAL;
+  return depth === BAIL_OUT || (stringBits & TOP_BITS) === 0 || isUtf8(buf.subarray(start, end)) ? depth : BAIL_OUT;
 }
 
 function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): number {
@@ -61,16 +61,16 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
   let firstMember = ARRAY;
   for (;;) {
     if (firstMember !== ARRAY) {
-      if (members === MAX_OPEN_MEMBERS) return UNUSUAL;
+      if (members === MAX_OPEN_MEMBERS) return BAIL_OUT;
       at = skipName(buf, view, at, end, members++);
-      if (at === UNUSUAL) return UNUSUAL;
+      if (at === BAIL_OUT) return BAIL_OUT;
     }
     const first = buf[at];
     if (first === QUOTE) at = skipString(buf, view, at + 1, end);
     else if (first <= 57) at = skipNumber(buf, at);
     else if (!isOpener(first)) at = skipLiteral(view, first, at, end);
     else {
-      if (level === MAX_DEPTH) return UNUSUAL;
+      if (level === MAX_DEPTH) return BAIL_OUT;
       if (level === depth) depth++;
       if (buf[++at] !== closerOf(first)) {
         outerFirstMembers[level++] = firstMember;
@@ -79,14 +79,14 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
       }
       at++;
     }
-    if (at === UNUSUAL) return UNUSUAL;
+    if (at === BAIL_OUT) return BAIL_OUT;
     for (;;) {
-      if (level === 0 || at === end) return level === 0 && at === end ? depth : UNUSUAL;
+      if (level === 0 || at === end) return level === 0 && at === end ? depth : BAIL_OUT;
       const next = buf[at++];
       if (next === COMMA) break;
-      if (next !== (firstMember === ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT)) return UNUSUAL;
+      if (next !== (firstMember === ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT)) return BAIL_OUT;
       if (firstMember !== ARRAY) {
-        if (mayHaveEqualNames(marks, firstMember, members)) return UNUSUAL;
+        if (mayHaveEqualNames(nameHashes, firstMember, members)) return BAIL_OUT;
         members = firstMember;
       }
       firstMember = outerFirstMembers[--level];
@@ -108,18 +108,18 @@ const firstFlagged = (special: number): number => (31 - Math.clz32(special & -sp
 
 /** Skips an ASCII member name without escapes, and its colon. Stores the name's hash at index `member`. */
 function skipName(buf: Buffer, view: DataView, at: number, end: number, member: number): number {
-  if (buf[at++] !== QUOTE) return UNUSUAL;
-  for (let mark = 0; at + 4 <= end; at += 4) {
+  if (buf[at++] !== QUOTE) return BAIL_OUT;
+  for (let nameHash = 0; at + 4 <= end; at += 4) {
     const word = view.getInt32(at, true);
     const special = specialBytes(word);
     // Mask out the bytes after the closing quote, so that they do not affect the hash.
-    mark = Math.imul(mark ^ (word & (special - 1) & ~special), 0x01000193);
+    nameHash = Math.imul(nameHash ^ (word & (special - 1) & ~special), 0x01000193);
     if (special === 0) continue;
-    marks[member] = mark;
+    nameHashes[member] = nameHash;
     at += firstFlagged(special);
-    return buf[at] === QUOTE && buf[at + 1] === COLON ? at + 2 : UNUSUAL;
+    return buf[at] === QUOTE && buf[at + 1] === COLON ? at + 2 : BAIL_OUT;
   }
-  return UNUSUAL;
+  return BAIL_OUT;
 }
 
 /** Skips a string whose content starts at `at`. */
@@ -152,13 +152,13 @@ function skipRestOfString(buf: Buffer, view: DataView, at: number, end: number):
     if (buf[at] !== BACKSLASH || buf[at + 1] === 47 || ESCAPED[buf[at + 1]] === undefined) break;
     at += 2;
   }
-  return UNUSUAL;
+  return BAIL_OUT;
 }
 
 function skipLiteral(view: DataView, first: number, at: number, end: number): number {
   const letters = first === 102 ? LETTERS.alse : first === 116 ? LETTERS.true : LETTERS.null;
   if (first === 102) at++;
-  return at + 4 <= end && view.getInt32(at, true) === letters ? at + 4 : UNUSUAL;
+  return at + 4 <= end && view.getInt32(at, true) === letters ? at + 4 : BAIL_OUT;
 }
 
 function skipNumber(buf: Buffer, start: number): number {
@@ -166,21 +166,21 @@ function skipNumber(buf: Buffer, start: number): number {
   let byte = buf[at];
   if (byte === 45) byte = buf[++at];
   if (byte === 48) byte = buf[++at];
-  else if (byte < 48 || byte > 57) return UNUSUAL;
+  else if (byte < 48 || byte > 57) return BAIL_OUT;
   else while (byte >= 48 && byte <= 57) byte = buf[++at];
   if (byte === 46) {
     const point = at;
     do byte = buf[++at];
     while (byte >= 48 && byte <= 57);
-    if (at === point + 1) return UNUSUAL;
+    if (at === point + 1) return BAIL_OUT;
   }
-  if (at - start > MAX_NUMBER_BYTES) return UNUSUAL;
+  if (at - start > MAX_NUMBER_BYTES) return BAIL_OUT;
   return byte === 101 ? skipExponent(buf, at + 1) : at;
 }
 
 /** Skips a sign and up to two digits. */
 function skipExponent(buf: Buffer, at: number): number {
   if (buf[at] === 43 || buf[at] === 45) at++;
-  if (!isDigit(buf[at])) return UNUSUAL;
+  if (!isDigit(buf[at])) return BAIL_OUT;
   return isDigit(buf[at + 1]) ? at + 2 : at + 1;
 }

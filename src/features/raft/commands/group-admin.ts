@@ -5,9 +5,9 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followersOf, isReachable, leaderOf, leadsAny, membersOf, nodeName, ownId } from '../group-view.ts';
-import { type RaftWords, STATUS } from '../raft-memory.ts';
+import { type SharedRaftState, STATUS } from '../raft-memory.ts';
 
-export type RaftHandler = (raft: RaftWords, session: Session, args: Args, reply: ReplyWriter) => void;
+export type RaftHandler = (raft: SharedRaftState, session: Session, args: Args, reply: ReplyWriter) => void;
 
 const raftIsOff: SessionHandler = (_session, _args, reply) => reply.error('ERR This instance has Raft disabled');
 

@@ -9,19 +9,19 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WaitOptions, waitOptions } from '../../replication/wait.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type RegionWords, STATUS } from '../raft-memory.ts';
+import { MODE, type SharedRegionState, STATUS } from '../raft-memory.ts';
 
 const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
 /**
  * A journal position that never becomes durable. Waiting for it keeps the worker registered for every wake-up from the
  * Raft thread.
  */
-const ALL_NEWS = [0, Number.POSITIVE_INFINITY];
+const NEVER_DURABLE = [0, Number.POSITIVE_INFINITY];
 
 /** Counts the nodes that have persisted a connection's last write. */
-class Copies {
+class WriteAcks {
   private readonly session: Session;
-  private readonly region: RegionWords;
+  private readonly region: SharedRegionState;
   private readonly term: number;
   /** The index of a log entry at or after the write, or Infinity until the write is committed. */
   private index = Number.POSITIVE_INFINITY;
@@ -67,7 +67,7 @@ function waitForCopies(
   { local, replicas, timeoutMs }: WaitOptions,
   reply: ReplyWriter,
 ): void {
-  const copies = new Copies(session);
+  const copies = new WriteAcks(session);
   const stream = session.server.replication;
   // All writes of this connection precede this replication offset, or are in the snapshot of a replica that connects
   // later.
@@ -84,6 +84,6 @@ function waitForCopies(
   };
   const areDurable = (): boolean => copies.isDeposed || (count() >= replicas && copies.local >= (local ?? 0));
   if (areDurable() || session.isExecuting) return answer(reply);
-  if (stream.isOpen && stream.replicas.all().length > 0) stream.askFor(offset);
-  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: ALL_NEWS, areDurable }, reply);
+  if (stream.isOpen && stream.replicas.all().length > 0) stream.requestAck(offset);
+  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: NEVER_DURABLE, areDurable }, reply);
 }

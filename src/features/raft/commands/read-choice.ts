@@ -6,7 +6,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followerServes, parseToken, tokenOf } from '../follower-reads.ts';
 import { dataAgeMs, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
+import { type SharedRaftState, READ_MODE, STATUS } from '../raft-memory.ts';
 import type { RaftHandler } from './group-admin.ts';
 
 const MODE_NAMES = Object.keys(READ_MODE);
@@ -15,7 +15,7 @@ const MODE_NAMES = Object.keys(READ_MODE);
  * Replies with the connection's read mode, the node that would now serve a read in region 0, and the staleness of that
  * node's data.
  */
-function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
+function replyChoice(raft: SharedRaftState, session: Session, reply: ReplyWriter): void {
   const { settings, uptimeMs } = session.server;
   const [region] = raft.regions;
   const isHere = followerServes(raft, region, raftClient(session), uptimeMs());

@@ -13,7 +13,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Member } from '../core/raft-types.ts';
 import { isReachable, leaderOf, membersOf, nodeName, ownId } from '../group-view.ts';
-import { type RaftWords, STATUS } from '../raft-memory.ts';
+import { type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { type RaftHandler, withRaft } from './group-admin.ts';
 
 type Fields = Record<string, string | number>;
@@ -29,12 +29,12 @@ function replyList(list: readonly Fields[], reply: ReplyWriter): void {
   for (const fields of list) replyFields(fields, reply);
 }
 
-function nodeFields(raft: RaftWords, { id, host, port }: Member, role: string): Fields {
+function nodeFields(raft: SharedRaftState, { id, host, port }: Member, role: string): Fields {
   const flags = isReachable(raft, id) ? role : `s_down,${role},disconnected`;
   return { name: `${host}:${port}`, ip: host, port, runid: nodeName(raft, id), flags };
 }
 
-function masterFields(raft: RaftWords, session: Session, leader: Member): Fields {
+function masterFields(raft: SharedRaftState, session: Session, leader: Member): Fields {
   const members = membersOf(raft);
   return {
     ...nodeFields(raft, leader, 'master'),

@@ -7,7 +7,7 @@ import { FollowerProgress } from './follower-progress.ts';
 import { encodeMembers, hasMajority, isVoter, memberOf } from './members.ts';
 import { NO_BYTES, type RaftLog } from './raft-log.ts';
 import {
-  type AppendAnswer,
+  type AppendResponse,
   type CoreOptions,
   type EntryKind,
   type LogEntry,
@@ -30,7 +30,7 @@ const MAX_SNAPSHOT_PAUSE = 16;
  * A follower without disk space gets this many election timeouts to free space itself before the leader sends it a
  * snapshot.
  */
-const SELF_HELP_ELECTIONS = 3;
+const NO_SPACE_GRACE_ELECTIONS = 3;
 
 /**
  * The leader's side of Raft for one term. Proposes a no-op log entry on construction, and appends its messages to the
@@ -47,7 +47,7 @@ export class Leadership {
    * A follower that has requested a leadership transfer, or NOBODY. The driver decides on the request and resets this
    * field.
    */
-  applicant = NOBODY;
+  transferRequester = NOBODY;
   private readonly options: CoreOptions;
   private readonly log: RaftLog;
   private readonly outbox: Message[];
@@ -136,7 +136,7 @@ export class Leadership {
    */
   isOutOfSpace({ noSpaceSinceMs, noSpaceAtMs }: FollowerProgress, nowMs: number): boolean {
     const { electionMs } = this.options.timing;
-    return nowMs - noSpaceSinceMs > SELF_HELP_ELECTIONS * electionMs && nowMs - noSpaceAtMs < electionMs;
+    return nowMs - noSpaceSinceMs > NO_SPACE_GRACE_ELECTIONS * electionMs && nowMs - noSpaceAtMs < electionMs;
   }
 
   /** Returns true if the node is a reachable voter whose data is intact. */
@@ -254,7 +254,7 @@ export class Leadership {
       this.followers = this.followers.filter((follower) => follower.removedAtMs >= sinceMs);
   }
 
-  onAnswer(answer: AppendAnswer, nowMs: number): void {
+  onAnswer(answer: AppendResponse, nowMs: number): void {
     const follower = this.follower(answer.from);
     if (!follower) return;
     follower.recordSpace(answer.space ?? 'ok', nowMs);

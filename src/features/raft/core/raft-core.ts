@@ -9,7 +9,7 @@ import { hasMajority, isVoter, votersOf } from './members.ts';
 import type { RaftLog } from './raft-log.ts';
 import {
   type Append,
-  type AppendAnswer,
+  type AppendResponse,
   type CoreOptions,
   type LogPosition,
   type Message,
@@ -20,7 +20,7 @@ import {
   type SnapshotOffer,
   type Space,
   type Vote,
-  type VoteAnswer,
+  type VoteResponse,
   type VoteRequest,
 } from './raft-types.ts';
 
@@ -128,8 +128,8 @@ export class RaftCore {
    */
   private passOnLeadership(leadership: Leadership, nowMs: number): void {
     const successor = leadership.bestSuccessor(nowMs);
-    const isHopeless = successor === NOBODY && nowMs - leadership.electedAtMs > this.options.timing.electionMs;
-    if (isHopeless || leadership.transferTo(successor)) this.stepDown(nowMs);
+    const hasNoSuccessor = successor === NOBODY && nowMs - leadership.electedAtMs > this.options.timing.electionMs;
+    if (hasNoSuccessor || leadership.transferTo(successor)) this.stepDown(nowMs);
     else leadership.tick(nowMs);
   }
 
@@ -152,7 +152,7 @@ export class RaftCore {
         if (this.failedIndex === 0 && this.isElectable()) this.campaign('candidate', true, nowMs);
         return;
       case 'transfer':
-        if (this.leadership) this.leadership.applicant = message.from;
+        if (this.leadership) this.leadership.transferRequester = message.from;
     }
   }
 
@@ -318,7 +318,7 @@ export class RaftCore {
     return lastTerm > this.log.lastTerm || (lastTerm === this.log.lastTerm && lastIndex >= this.log.lastIndex);
   }
 
-  private onVoteAnswer({ from, term, isPreVote, isGranted }: VoteAnswer, nowMs: number): void {
+  private onVoteAnswer({ from, term, isPreVote, isGranted }: VoteResponse, nowMs: number): void {
     if (!isGranted) return this.observeTerm(term, nowMs);
     const isAwaited = isPreVote
       ? this.role === 'precandidate' && term === this.term + 1
@@ -362,7 +362,7 @@ export class RaftCore {
       return;
     }
     const timestamp = this.freshness.timestamp(nowMs);
-    let answer: AppendAnswer = { kind: 'appended', from, to, term, rejected, index, number, timestamp };
+    let answer: AppendResponse = { kind: 'appended', from, to, term, rejected, index, number, timestamp };
     if (promiseMs !== this.options.timing.defaultPromiseMs) answer = { ...answer, promiseMs };
     if (space !== 'ok') answer = { ...answer, space: 'low' };
     this.outbox.push(failedIndex > 0 ? { ...answer, failedIndex } : answer);

@@ -91,7 +91,7 @@ export interface VoteRequest extends Envelope {
 }
 
 /** The response to RequestVote. */
-export interface VoteAnswer extends Envelope {
+export interface VoteResponse extends Envelope {
   readonly kind: 'voted';
   readonly isPreVote: boolean;
   readonly isGranted: boolean;
@@ -121,7 +121,7 @@ export const SPACES = ['ok', 'low', 'none'] as const;
 export type Space = (typeof SPACES)[number];
 
 /** The response to AppendEntries. */
-export interface AppendAnswer extends Envelope {
+export interface AppendResponse extends Envelope {
   readonly kind: 'appended';
   /** The `previousIndex` that did not match, or 0. */
   readonly rejected: number;
@@ -156,7 +156,7 @@ export interface TimeoutNow extends Envelope {
   readonly kind: 'timeoutNow';
 }
 
-export type Message = VoteRequest | VoteAnswer | Append | AppendAnswer | TimeoutNow | TransferRequest | StoredMark;
+export type Message = VoteRequest | VoteResponse | Append | AppendResponse | TimeoutNow | TransferRequest | StoredMark;
 
 /**
  * Sent by the leader to tell a follower up to which index `member` has persisted the committed log. Handled by the

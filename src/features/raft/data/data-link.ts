@@ -14,7 +14,7 @@ import { FIRST_WORKER, PROCESS } from '../../../storage/shard/shared-memory.ts';
 import type { LogEntry } from '../core/raft-types.ts';
 import { EntryCutter } from '../entry-cutter.ts';
 import { inSlices } from '../long-work.ts';
-import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../raft-memory.ts';
+import { SharedRaftState, type RegionDescription, type SharedRegionState, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
 import { withoutUsers } from '../users/user-lines.ts';
@@ -42,7 +42,7 @@ export class DataLink {
   readonly ports: DataPorts;
   /** The number of new regions whose shards the workers still attribute to the parent region. */
   openingRegions = 0;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   /** The doorbells, indexed by thread number. */
   private readonly doorbells: Doorbell[];
   private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
@@ -53,7 +53,7 @@ export class DataLink {
     this.journal = journal;
     this.control = new JournalControl(journal);
     this.ports = ports;
-    this.raft = new RaftWords(features.raft!);
+    this.raft = new SharedRaftState(features.raft!);
     const words = new Int32Array(shared.process);
     this.doorbells = Array.from(
       { length: FIRST_WORKER + shared.maxWorkers },
@@ -119,7 +119,7 @@ function errorOf({ errorText }: RegionOutcome): Error | null {
 
 class LinkedRegion implements RegionData {
   private readonly link: DataLink;
-  private readonly words: RegionWords;
+  private readonly words: SharedRegionState;
   private shards: ShardRange;
   /** Null while the state machine is not leading. */
   private cutter: EntryCutter | null = null;
@@ -133,7 +133,7 @@ class LinkedRegion implements RegionData {
   private bytesUntilPrepare = PREPARE_AFTER_BYTES;
   private appliedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(link: DataLink, words: RegionWords, shards: ShardRange) {
+  constructor(link: DataLink, words: SharedRegionState, shards: ShardRange) {
     this.link = link;
     this.words = words;
     this.shards = shards;
@@ -250,7 +250,7 @@ class LinkedRegion implements RegionData {
     }
     words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
     if (!isDescribed || hasNewLeader) link.wakeWorkers();
-    else if (hasConfirmed || words.takeCopiesAsked()) link.wakeWaiters();
+    else if (hasConfirmed || words.takeAcksRequested()) link.wakeWaiters();
     if (this.endPause !== null && (!status.serves || this.areReadsConfirmed)) {
       queueMicrotask(this.endPause);
       this.endPause = null;

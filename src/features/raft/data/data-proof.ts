@@ -4,13 +4,13 @@
  */
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import { type JournalMemory, JournalWords } from '../../../storage/journal/journal-memory.ts';
-import { type RegionWords, TICKET } from '../raft-memory.ts';
+import { type SharedRegionState, TICKET } from '../raft-memory.ts';
 
 /**
  * Records the current journal heads and takes a ReadIndex ticket. Returns a function that returns true once both are
  * confirmed. Implements DurabilityProvider.beginProof. `region` must own all shards.
  */
-export function beginProof(memory: JournalMemory, region: RegionWords): () => boolean {
+export function beginProof(memory: JournalMemory, region: SharedRegionState): () => boolean {
   const journals = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
   const heads = journals.map((words) => words.loadHead());
   const ticket = region.takeTicket(TICKET.index);

@@ -9,7 +9,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+import { MODE, type SharedRaftState, READ_MODE } from '../raft-memory.ts';
 
 export const MARK_WORDS = 3;
 /**
@@ -46,7 +46,7 @@ export class DataReplies implements ReplyLedger {
    */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly ctx: CommandContext;
   private readonly marks: number[] = [];
   private count = 0;
@@ -54,7 +54,7 @@ export class DataReplies implements ReplyLedger {
   private shard = READ;
   private position = 0;
 
-  constructor(raft: RaftWords, ctx: CommandContext) {
+  constructor(raft: SharedRaftState, ctx: CommandContext) {
     this.raft = raft;
     this.ctx = ctx;
     this.ledIn = new Float64Array(raft.regionOfShard.length);

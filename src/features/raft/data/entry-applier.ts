@@ -85,7 +85,7 @@ export class EntryApplier {
     // Command names in records are uppercase, so this search avoids parsing most log entries twice.
     if (!entry.includes('RESTORE', 0, 'latin1')) return builds;
     const args = new Args();
-    for (const { shard, records } of soundParts(entry)) {
+    for (const { shard, records } of partsOrEmpty(entry)) {
       if (shard < first || shard >= end) continue;
       const reader = new RequestReader();
       reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -214,7 +214,7 @@ export class EntryApplier {
 }
 
 /** Returns the parts of a log entry, or an empty array if it is malformed. */
-function soundParts(entry: Buffer): EntryPart[] {
+function partsOrEmpty(entry: Buffer): EntryPart[] {
   try {
     return partsOfEntry(entry);
   } catch (error) {

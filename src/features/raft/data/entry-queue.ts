@@ -28,7 +28,7 @@ export class EntryQueue {
   private readonly applier: EntryApplier;
   /** The statistics counters of the applier's context. Only the `changes` counter is forwarded to INFO. */
   private readonly counters: Float64Array;
-  private readonly orders = new Denque<ApplyRequest>();
+  private readonly requests = new Denque<ApplyRequest>();
   /** The position of the next log entry within the oldest request. */
   private next = 0;
   private attempts = 0;
@@ -45,7 +45,7 @@ export class EntryQueue {
     });
     this.counters = executor.ctx.counters;
     const take = (order: ApplyRequest): void => {
-      this.orders.push(order);
+      this.requests.push(order);
       this.continue();
     };
     port.on('message', host.guard(take, undefined));
@@ -54,7 +54,7 @@ export class EntryQueue {
 
   /** Applies the next slice of the queued log entries. It is also called whenever the worker is woken. */
   continue(): void {
-    if (this.orders.length === 0) return;
+    if (this.requests.length === 0) return;
     const { worker, counters } = this;
     worker.readClock();
     const { changes, reads } = worker.pushes;
@@ -70,7 +70,7 @@ export class EntryQueue {
         worker.control.die(new Error(`A log entry cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
       }
       if (!(error instanceof BadEntryError)) throw error;
-      this.abandonOrder(error);
+      this.abandonRequest(error);
     }
     changes.eventBits = eventBits;
     worker.counters[COUNTER.changes] += counters[COUNTER.changes];
@@ -84,15 +84,15 @@ export class EntryQueue {
    */
   private hideRegion(): void {
     const { access } = this.worker;
-    const region = this.worker.server.features.raft!.regions[this.orders.peekFront()!.region];
+    const region = this.worker.server.features.raft!.regions[this.requests.peekFront()!.region];
     region.isRepairing = true;
     region.mode = MODE.loading;
     access.renewGeneration();
   }
 
   /** Reports the failure and discards the rest of the oldest request. The requests of other regions continue. */
-  private abandonOrder({ offset, message }: BadEntryError): void {
-    const { id } = this.orders.shift()!;
+  private abandonRequest({ offset, message }: BadEntryError): void {
+    const { id } = this.requests.shift()!;
     this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
       id: number;
     });
@@ -109,10 +109,10 @@ export class EntryQueue {
       return host.clock.uptimeMs() <= endMs;
     };
     executor.latching.keepsPriority = false;
-    while (this.orders.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
-      const { id, bytes, ends, shards } = this.orders.peekFront()!;
+    while (this.requests.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
+      const { id, bytes, ends, shards } = this.requests.peekFront()!;
       if (this.next === ends.length) {
-        this.orders.shift();
+        this.requests.shift();
         this.next = 0;
         this.port.postMessage({ id });
         continue;

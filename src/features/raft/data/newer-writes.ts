@@ -9,7 +9,7 @@ import { hasPayloadForm, payloadType } from '../../../storage/keyspace/rdb/rdb-p
 import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { moduleId } from '../../../storage/keyspace/rdb/rdb-unknown.ts';
 import { groupVersion } from '../group-view.ts';
-import type { RaftWords } from '../raft-memory.ts';
+import type { SharedRaftState } from '../raft-memory.ts';
 
 /** The features that each group version adds. The commands or values of a new data type require a new version. */
 const ADDED = {
@@ -39,7 +39,7 @@ export function mayBeNewer({ isWrite, parent, spec, payloadArg }: CommandInfo): 
 }
 
 /** Returns true once the group version permits all writes. */
-export function takesNewerWrites(raft: RaftWords): boolean {
+export function takesNewerWrites(raft: SharedRaftState): boolean {
   return groupVersion(raft) >= NEWEST;
 }
 
@@ -47,14 +47,14 @@ export function takesNewerWrites(raft: RaftWords): boolean {
  * Returns the error for a command that requires a higher group version, or null. The command's arity must have been
  * checked.
  */
-export function refuseNewerWrite(raft: RaftWords, command: CommandInfo, args: Args): string | null {
+export function refuseNewerWrite(raft: SharedRaftState, command: CommandInfo, args: Args): string | null {
   const version = mayBeNewer(command) ? versionFor(command, args) : null;
   if (version === null || groupVersion(raft) >= version) return null;
   return `TRYAGAIN ${ADDED[version]} cannot be written until the group has version ${version}. All members must be upgraded and running`;
 }
 
 /** Works like refuseNewerWrite for all queued commands. */
-export function refuseNewerTransaction(raft: RaftWords, multi: Transaction): string | null {
+export function refuseNewerTransaction(raft: SharedRaftState, multi: Transaction): string | null {
   let at = 0;
   for (const command of multi.commands) {
     at = multi.load(at, queued);

@@ -12,7 +12,7 @@ import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import { isWellFormed } from '../../../engine/dispatch/gate.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
-import { MODE, type RaftWords } from '../raft-memory.ts';
+import { MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
@@ -40,11 +40,11 @@ export class RaftPlacement extends Placement {
   readonly ledger: DataReplies;
   /** Without a relay, commands that this node cannot serve get an error. */
   relay: Relay | null = null;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly engine: Engine;
 
   /** Registers itself as the placement of `engine`, and sets `server.features.raft`. */
-  constructor(raft: RaftWords, engine: Engine) {
+  constructor(raft: SharedRaftState, engine: Engine) {
     super();
     this.raft = engine.server.features.raft = raft;
     this.engine = engine;

@@ -17,7 +17,7 @@ import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { followerServes } from '../follower-reads.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
+import { MODE, type SharedRaftState, type SharedRegionState } from '../raft-memory.ts';
 
 /** Results of `admit` that are not a region number. */
 export const HERE = -1;
@@ -43,12 +43,12 @@ export class RegionGate {
    * set.
    */
   readonly admitted: Uint8Array;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly ctx: CommandContext;
   private readonly router: ShardRouter;
   private readonly queued = new Args();
 
-  constructor(raft: RaftWords, { ctx, router }: Executor) {
+  constructor(raft: SharedRaftState, { ctx, router }: Executor) {
     this.raft = raft;
     this.admitted = new Uint8Array(ctx.spaces.length).fill(1);
     this.ctx = ctx;
@@ -104,7 +104,7 @@ export class RegionGate {
     return this.sharesKeyspace && hasAny ? HERE : missing;
   }
 
-  private serves(region: RegionWords, session: Session, flags: number): boolean {
+  private serves(region: SharedRegionState, session: Session, flags: number): boolean {
     if (region.mode === MODE.leading) return true;
     return (
       (flags & CHANGING_FLAGS) === 0 &&

@@ -24,7 +24,7 @@ import { DataSetError } from '../../../storage/files/data-set.ts';
 import { Journal } from '../../../storage/journal/journal.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
-import { MODE, RaftWords, type RegionWords } from '../raft-memory.ts';
+import { MODE, SharedRaftState, type SharedRegionState } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionRequest, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
 
@@ -42,7 +42,7 @@ function taskQueue(): <T>(task: () => Promise<T>) => Promise<T> {
 export class RegionTasks {
   readonly ports: DataPorts;
   private readonly acceptor: Acceptor;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly journals: readonly Journal[];
   /**
    * Mode changes and loads use separate queues, because loading one region must not delay the new leader of another
@@ -56,7 +56,7 @@ export class RegionTasks {
   constructor(acceptor: Acceptor) {
     const { host, access, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
-    this.raft = new RaftWords(acceptor.memory.features.raft!);
+    this.raft = new SharedRaftState(acceptor.memory.features.raft!);
     this.journals = access.spaces.map((_, shard) => new Journal(memory.journal, shard, systemFiles));
     const [own, worker] = [new MessageChannel(), new MessageChannel()];
     this.ports = { acceptor: own.port2, worker: worker.port2 };
@@ -195,7 +195,7 @@ export class RegionTasks {
     return this.changeGate(region, (words) => (words.isGroupFull = isFull));
   }
 
-  private async changeGate(region: number, change: (words: RegionWords) => void): Promise<void> {
+  private async changeGate(region: number, change: (words: SharedRegionState) => void): Promise<void> {
     const { raft } = this;
     const { access } = this.acceptor;
     const words = raft.regions[region];

@@ -19,7 +19,7 @@ const MAX_OPEN_ENTRIES = 2;
  */
 const MAX_UNSTORED_BATCHES = 64;
 
-type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
+type Operation = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 
 /** Issues the next operation to a region's state machine: load, apply, lead, pause, depose or save. */
 export class DataDriver {
@@ -35,7 +35,7 @@ export class DataDriver {
   wanted: 'serving' | 'paused' | 'following' = 'serving';
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
-  private order: Order | null = null;
+  private operation: Operation | null = null;
   /** The Leadership under which the state machine is leading, or null. That leadership may already have ended. */
   private led: Leadership | null = null;
   private isPaused = false;
@@ -50,7 +50,7 @@ export class DataDriver {
   }
 
   get serves(): boolean {
-    return this.led !== null && this.led === this.region.core.leadership && this.order !== 'depose';
+    return this.led !== null && this.led === this.region.core.leadership && this.operation !== 'depose';
   }
 
   /** True if memory reflects the log up to `applied`, plus only changes whose replies still await a commit. */
@@ -59,7 +59,7 @@ export class DataDriver {
   }
 
   get isIdleFollower(): boolean {
-    return this.order === null && this.led === null;
+    return this.operation === null && this.led === null;
   }
 
   /** True if writes are paused, and all earlier ones are committed. */
@@ -68,12 +68,12 @@ export class DataDriver {
   }
 
   get maySave(): boolean {
-    return this.order === null && this.isValid && !this.region.isNodeSaving;
+    return this.operation === null && this.isValid && !this.region.isNodeSaving;
   }
 
   get mayCut(): boolean {
     const { log } = this.region.core;
-    if (!this.serves || this.order === 'save' || this.isCutAfterPause) return false;
+    if (!this.serves || this.operation === 'save' || this.isCutAfterPause) return false;
     if (log.recentBytes > MAX_UNSTORED_BATCHES * this.region.batchBytes) return false;
     return log.lastIndex - log.committed < MAX_OPEN_ENTRIES;
   }
@@ -87,7 +87,7 @@ export class DataDriver {
 
   releaseReplies(): void {
     const { log } = this.region.core;
-    if (this.led === null || this.order === 'depose' || this.applied === log.committed) return;
+    if (this.led === null || this.operation === 'depose' || this.applied === log.committed) return;
     // Release replies only for a commit in this leader's term: a later leader may have committed different log entries
     // at the same indexes.
     if (log.termAt(log.committed) !== this.led.term) return;
@@ -98,7 +98,7 @@ export class DataDriver {
   step(): void {
     const { log, leadership } = this.region.core;
     this.releaseReplies();
-    if (this.order !== null) return;
+    if (this.operation !== null) return;
     if (this.led !== null) {
       if (!this.serves || this.wanted === 'following') this.depose();
       else if (this.isPaused !== (this.wanted === 'paused')) this.pause(!this.isPaused);
@@ -117,17 +117,17 @@ export class DataDriver {
    * position. On a leader that position may not be committed yet.
    */
   save(path: string, isUrgent: boolean, begun: (position: LogPosition | null) => void, done: Done): void {
-    this.order = 'save';
+    this.operation = 'save';
     this.isSaving = true;
     const onBegun = (): void => {
       const { log } = this.region.core;
       if (this.serves) this.cut();
       const index = this.serves ? log.lastIndex : this.applied;
       begun(this.isValid ? { index, term: log.termAt(index) } : null);
-      this.endOrder();
+      this.finishOperation();
     };
     const onDone: Done = (error) => {
-      if (this.order === 'save') this.order = null;
+      if (this.operation === 'save') this.operation = null;
       this.isSaving = false;
       done(error);
       this.region.wake();
@@ -135,21 +135,21 @@ export class DataDriver {
     this.region.data.save(path, onBegun, onDone, isUrgent);
   }
 
-  private endOrder(): void {
-    this.order = null;
+  private finishOperation(): void {
+    this.operation = null;
     this.region.wake();
   }
 
   private load(): void {
     const { snapshot } = this.region.store;
-    this.order = 'load';
+    this.operation = 'load';
     this.region.core.freshness.forget();
     this.region.publish();
     this.region.data.load(snapshot?.path ?? null, (error) => {
       if (error) return this.region.fail(error);
       this.applied = snapshot?.head.index ?? 0;
       this.needsLoad = false;
-      this.endOrder();
+      this.finishOperation();
     });
   }
 
@@ -167,9 +167,9 @@ export class DataDriver {
         this.repair.begin(failure);
       }
       this.applied = last;
-      this.endOrder();
+      this.finishOperation();
     };
-    this.order = 'apply';
+    this.operation = 'apply';
     if (entries.length > 0 && this.repair.failure === null) data.apply(entries, done);
     else done(null);
   }
@@ -184,31 +184,31 @@ export class DataDriver {
   }
 
   private lead(leadership: Leadership): void {
-    this.order = 'lead';
+    this.operation = 'lead';
     this.region.data.lead(() => {
       this.led = leadership;
-      this.endOrder();
+      this.finishOperation();
     });
   }
 
   private pause(isPaused: boolean): void {
-    this.order = 'pause';
+    this.operation = 'pause';
     this.isPaused = this.isCutAfterPause = false;
     this.region.data.pauseWrites(isPaused, () => {
       this.isPaused = isPaused;
-      this.endOrder();
+      this.finishOperation();
     });
   }
 
   private depose(): void {
-    this.order = 'depose';
+    this.operation = 'depose';
     this.region.publish();
     this.region.data.depose((needsRebuild) => {
       if (needsRebuild) this.region.report('this node lost leadership with uncommitted writes in memory, so the data is loaded again');
       this.needsLoad = needsRebuild;
       this.led = null;
       this.isPaused = this.isCutAfterPause = false;
-      this.endOrder();
+      this.finishOperation();
     });
   }
 }

@@ -42,7 +42,7 @@ export class DiskWatch {
 
   /** Marks the disk as failed for a reason that writes do not detect, such as a removed directory. */
   fail(reason: string): void {
-    this.writer.giveUp(reason);
+    this.writer.markFailed(reason);
   }
 
   tick(nowMs: number): void {
@@ -78,7 +78,7 @@ export class DiskWatch {
   }
 
   /** Returns true if the leader's disk is full, failed or hanging, and another voter can take over leadership. */
-  isWorse(leadership: Leadership, nowMs: number): boolean {
+  requiresTransfer(leadership: Leadership, nowMs: number): boolean {
     const isBroken = this.writer.disk !== 'ok';
     if (!isBroken && !this.hangs) return false;
     const successor = leadership.follower(leadership.bestSuccessor(nowMs));

@@ -117,7 +117,7 @@ export class LeaderTasks {
    * until the new region is settled: the new region needs those members, and they learn of it only from this region's
    * log.
    */
-  private mayReshape(leadership: Leadership): Condition {
+  private mayReconfigure(leadership: Leadership): Condition {
     return () => this.leads(leadership) && leadership.mayChangeMembers && this.driver.serves && this.region.isSettled;
   }
 
@@ -132,7 +132,7 @@ export class LeaderTasks {
 
   private *changeMembers(leadership: Leadership, change: (members: Members) => Members): Steps {
     const { core, host } = this.region;
-    yield this.mayReshape(leadership);
+    yield this.mayReconfigure(leadership);
     const members = change(core.log.members);
     if (JSON.stringify(members) === JSON.stringify(core.log.members)) return;
     const index = leadership.changeMembers(members, host.nowMs());
@@ -141,7 +141,7 @@ export class LeaderTasks {
 
   private *removeMember(leadership: Leadership, id: NodeId): Steps {
     const { core, host } = this.region;
-    yield this.mayReshape(leadership);
+    yield this.mayReconfigure(leadership);
     if (!memberOf(core.log.members, id)) return 'the node is not a member';
     const rest = withoutMember(core.log.members, id);
     if (votersOf(rest).length === 0) return 'the last voter cannot be removed';
@@ -184,7 +184,7 @@ export class LeaderTasks {
    * elect a different leader for its shards.
    */
   private *proposeSplit(leadership: Leadership): Steps {
-    yield this.mayReshape(leadership);
+    yield this.mayReconfigure(leadership);
     yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
     yield this.drain(leadership);
     this.driver.wanted = 'following';

@@ -127,7 +127,7 @@ export class LogWriter {
   }
 
   /** Marks the disk as failed until the next start. Rule "a failed fsync is final" gives the reason. */
-  giveUp(reason: string): void {
+  markFailed(reason: string): void {
     this.setDisk('failed', `the disk has failed (${reason}). This node does not participate in the group until it is restarted`);
   }
 
@@ -160,7 +160,7 @@ export class LogWriter {
   }
 
   private onError(error: Error, bytes: number): void {
-    if (!lacksSpace(error)) return this.giveUp(error.message);
+    if (!lacksSpace(error)) return this.markFailed(error.message);
     if (this.isReleasing) return;
     if (!this.isWriting) this.writeBeganAtMs = this.region.host.nowMs();
     this.isReleasing = true;

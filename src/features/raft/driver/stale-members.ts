@@ -38,7 +38,7 @@ export class StaleMembers {
   }
 
   /** Inspects an incoming message before the core receives it. */
-  hear(message: Message): void {
+  observe(message: Message): void {
     const { id, term, leadership, log } = this.region.core;
     if (message.to !== id || message.term !== term) return;
     if (message.kind === 'stored' && memberOf(log.members, message.member))

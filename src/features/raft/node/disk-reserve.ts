@@ -103,7 +103,7 @@ export class DiskReserve implements DiskSpace {
    * Checks the free space and resizes the reserve. Call it several times a second. Resolves when the file is no longer
    * being modified.
    */
-  upkeep(): Promise<void> {
+  runMaintenance(): Promise<void> {
     if (this.openSteps > 0 || this.deps.nowMs() < this.checkAtMs) return this.lastStep;
     this.checkAtMs = this.deps.nowMs() + CHECK_MS;
     return this.step((file) => this.check(file));
@@ -137,7 +137,7 @@ export class DiskReserve implements DiskSpace {
     if (wasLent) return this.isLoanReady;
     const bytes = this.deps.snapshotBytes();
     this.isLoanReady = !this.isScarce(bytes);
-    if (!this.isLoanReady) void this.step((file) => this.makeRoom(file, bytes)).then(() => (this.isLoanReady = true));
+    if (!this.isLoanReady) void this.step((file) => this.releaseForSnapshot(file, bytes)).then(() => (this.isLoanReady = true));
     return this.isLoanReady;
   }
 
@@ -150,7 +150,7 @@ export class DiskReserve implements DiskSpace {
     if (this.isLow && bytes > this.freeBytes + this.reservedBytes) throw new Error('its disk is too full');
     this.receivers++;
     try {
-      if (this.isScarce(bytes)) await this.step((file) => this.makeRoom(file, bytes));
+      if (this.isScarce(bytes)) await this.step((file) => this.releaseForSnapshot(file, bytes));
       await write();
     } catch (error) {
       if (lacksSpace(error as Error)) this.release(0, () => {});
@@ -170,7 +170,7 @@ export class DiskReserve implements DiskSpace {
   }
 
   /** Releases the snapshot's share of the reserve, and as much of the log's share as is needed to free `bytes`. */
-  private makeRoom(file: FileHandle, bytes: number): Promise<void> {
+  private releaseForSnapshot(file: FileHandle, bytes: number): Promise<void> {
     return this.shrink(file, Math.min(this.deps.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
   }
 

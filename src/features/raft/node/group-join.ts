@@ -14,7 +14,7 @@ import { RespLink, RespLinkError } from '../../../server/net/outgoing/resp-link.
 import type { NodeId } from '../core/raft-types.ts';
 import { PeerPort } from '../peers/peer-port.ts';
 import { splitAddress } from '../raft-settings.ts';
-import { type GroupFacts, newNodeId } from '../store/node-identity.ts';
+import { type GroupConfig, newNodeId } from '../store/node-identity.ts';
 import { type CallAnswer, callLeader, type Invitation } from './leader-calls.ts';
 import { ownAddress } from './own-address.ts';
 
@@ -22,7 +22,7 @@ import { ownAddress } from './own-address.ts';
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
 const ANSWER_MS = 5000;
-const PASSING_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
+const TRANSIENT_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
 
 /** Thrown when the node cannot start. The message is a line for the log. */
 export class RaftStartError extends Error {}
@@ -34,9 +34,9 @@ export class RaftStartError extends Error {}
 export async function joinGroup(
   host: Host,
   settings: SettingsStore,
-  check: (group: GroupFacts) => void,
+  check: (group: GroupConfig) => void,
   log: (text: string) => void,
-): Promise<{ group: GroupFacts; node: NodeId } & CallAnswer> {
+): Promise<{ group: GroupConfig; node: NodeId } & CallAnswer> {
   const transport = transportOf(settings);
   const title = `Cannot join the group at ${settings.text('raft-join')}`;
   const endMs = systemClock.uptimeMs() + TIMEOUT_MS;
@@ -88,7 +88,7 @@ async function askMember(host: Host, settings: SettingsStore): Promise<Invitatio
 
 /** Returns the reply unless it is an error. Throws RaftStartError if another attempt would not help. */
 function checked(reply: string): string {
-  if (PASSING_ERRORS.test(reply)) throw new Error(reply.slice(1));
+  if (TRANSIENT_ERRORS.test(reply)) throw new Error(reply.slice(1));
   if (reply.startsWith('-')) throw new RaftStartError(`it answers "${reply.slice(1)}". ${adviceFor(reply)}`);
   return reply;
 }

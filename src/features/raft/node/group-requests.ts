@@ -6,7 +6,7 @@ import type { MemberPeer } from '../founding.ts';
 import type { RaftRequest } from '../raft-requests.ts';
 import type { Region } from '../region.ts';
 import type { Done } from '../region-ports.ts';
-import { endpointOf, formerSelves } from '../replacement.ts';
+import { endpointOf, findReplacedMembers } from '../replacement.ts';
 import { withoutUsers } from '../users/user-lines.ts';
 import { callLeader, type Invitation, type LeaderCall } from './leader-calls.ts';
 import { isSameAddress, listedPeers, ownAddress } from './own-address.ts';
@@ -152,7 +152,7 @@ export class GroupRequests {
       leader !== undefined && (leader.id === id || network.links.isLinked(leader.id));
     if (!(await this.until(() => isUsable(this.leader)))) throw new Error(NO_LEADER);
     const leader = this.leader!;
-    if (leader.id === id) await this.carryOut(call);
+    if (leader.id === id) await this.executeCall(call);
     else await callLeader(network.port, network.links.member(leader.id) ?? leader, call);
   }
 
@@ -160,7 +160,7 @@ export class GroupRequests {
    * Executes a call on this node, which must be the leader. `seen` is this node's local address on the caller's
    * connection.
    */
-  async carryOut(call: LeaderCall, seen?: string): Promise<void> {
+  async executeCall(call: LeaderCall, seen?: string): Promise<void> {
     const { first } = this;
     if (call.kind === 'hand-over') return finished((done) => first.handOver(NOBODY, done));
     if (call.kind === 'set-users') return this.thread.users.compareAndSet(call.users);
@@ -187,7 +187,7 @@ export class GroupRequests {
     if (others().length === 1 && thread.settings.text('raft-peers') === '')
       await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
     const applicants = this.recordApplicant(address);
-    const find = () => formerSelves(others(), address, peers, isPresent, applicants);
+    const find = () => findReplacedMembers(others(), address, peers, isPresent, applicants);
     // Wait for the replaced member to be recognized as absent: the link to a vanished machine closes only after a
     // timeout.
     if (peers.length > 0 && others().length >= peers.length) await this.until(() => find().length > 0);

@@ -1,7 +1,7 @@
 /** An RPC from any node to the leader of region 0. Each call uses a dedicated connection. */
 import type { GroupUsers, NodeAddress, NodeId } from '../core/raft-types.ts';
 import type { Callee, PeerPort } from '../peers/peer-port.ts';
-import type { GroupFacts } from '../store/node-identity.ts';
+import type { GroupConfig } from '../store/node-identity.ts';
 
 export type LeaderCall =
   | { kind: 'hand-over' }
@@ -23,7 +23,7 @@ export interface CallAnswer {
 
 /** The reply of CLUSTER RAFT-JOIN, as JSON. */
 export interface Invitation {
-  readonly group: GroupFacts;
+  readonly group: GroupConfig;
   readonly leader: Callee;
   /** True if the group has no other member yet, so the leader may not know its own address. */
   readonly mayLackAddress: boolean;

@@ -131,7 +131,7 @@ export class NodeNetwork {
   private async answerCall(frames: FrameSocket): Promise<CallAnswer> {
     const { requests, users } = this.thread;
     const call = await frames.nextJson<LeaderCall>();
-    await requests.carryOut(call, frames.socket.localAddress);
+    await requests.executeCall(call, frames.socket.localAddress);
     if (call.kind !== 'add' && call.kind !== 'replace') return {};
     users.follow();
     return { users: users.committed };

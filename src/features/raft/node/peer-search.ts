@@ -11,7 +11,7 @@ import type { GroupUsers, Members, NodeId } from '../core/raft-types.ts';
 import { Founding, type PeerAnswer, type Question } from '../founding.ts';
 import { PeerPort } from '../peers/peer-port.ts';
 import { endpointOf } from '../replacement.ts';
-import type { GroupFacts } from '../store/node-identity.ts';
+import type { GroupConfig } from '../store/node-identity.ts';
 import { callLeader } from './leader-calls.ts';
 import { addressAsPeer, listedPeers } from './own-address.ts';
 import { openWaitingPorts } from './waiting-ports.ts';
@@ -26,14 +26,14 @@ export interface PeerSearch {
   readonly node: NodeId;
   readonly hasData: boolean;
   /** Throws RaftStartError if this node's settings are incompatible with the group. */
-  check(group: GroupFacts): void;
+  check(group: GroupConfig): void;
   log(text: string): void;
 }
 
 export type SearchResult =
   | { kind: 'refuse-data' }
   | { kind: 'found'; members: Members }
-  | { kind: 'accept'; group: GroupFacts; firstMembers?: Members; users?: GroupUsers | undefined };
+  | { kind: 'accept'; group: GroupConfig; firstMembers?: Members; users?: GroupUsers | undefined };
 
 /**
  * Resolves when this node must create the group, has become a member, or cannot join because it has data. The temporary

@@ -10,7 +10,7 @@ import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
 import { refuseStripedData } from '../../nodes/striped-data.ts';
 import { beginProof } from '../data/data-proof.ts';
-import { closedRaftMemory, RaftWords } from '../raft-memory.ts';
+import { createGatedRaftMemory, SharedRaftState } from '../raft-memory.ts';
 import { UserChanges } from '../users/user-changes.ts';
 import type { RaftNode } from './raft-node.ts';
 import { prepareRaft } from './raft-start.ts';
@@ -24,15 +24,15 @@ export async function startRaft(given: LoadedSettings, host: Host): Promise<Main
   return {
     settings: loaded,
     hashKey: raft.identity.group.hashKey,
-    dataMode: { feedsKeeper: true, skipsFiles: !raft.founds },
-    createMemory: (shared) => ({ raft: closedRaftMemory(shared) }),
+    dataMode: { hasDurabilityProvider: true, skipsFiles: !raft.founds },
+    createMemory: (shared) => ({ raft: createGatedRaftMemory(shared) }),
     createPart: (acceptor) => raftMainPart(acceptor, raft),
   };
 }
 
 function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
   refuseStripedData(acceptor);
-  const words = new RaftWords(acceptor.memory.features.raft!);
+  const words = new SharedRaftState(acceptor.memory.features.raft!);
   const users = acceptor.startup.step(
     'The users of the group cannot be loaded',
     () => new UserChanges(acceptor, node, (request) => node.ask(request)),
@@ -52,7 +52,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
         run: () => node.checkDirectory(claimsOf(acceptor.host)),
       },
     ],
-    dataKeeper: {
+    durabilityProvider: {
       durability: 'Raft: a reply waits until a majority has synced its write, unless a durability-rule says otherwise',
       reloadError: 'ERR A member of a Raft group loads its data only at the start',
       isBehind: () => words.isBehind,
@@ -62,7 +62,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     },
     afterLoad: async () => {
       await node.start(acceptor, users);
-      acceptor.host.watch(users.upkeep());
+      acceptor.host.watch(users.runMaintenance());
     },
     // Do not stop workers while a region is incomplete, because a worker may be loading its shards.
     mayEndWorkers: () => !words.isIncomplete,

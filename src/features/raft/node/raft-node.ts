@@ -7,7 +7,7 @@ import { newThread } from '../../../env/new-thread.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { Claims } from '../../../server/persistence/directory-claim.ts';
-import { lossOf } from '../../../server/persistence/directory-watch.ts';
+import { describeDataLoss } from '../../../server/persistence/directory-watch.ts';
 import type { Members } from '../core/raft-types.ts';
 import { RegionTasks } from '../data/region-tasks.ts';
 import { IDENTITY_FILE, type NodeIdentity, regionDirectory } from '../store/node-identity.ts';
@@ -90,7 +90,7 @@ export class RaftNode {
       [`${directory}/${IDENTITY_FILE}`, `${regionDirectory(directory, 0)}/${VOTE_FILE}`].some(
         (path) => fileIdentity(path) === '',
       );
-    const reason = lossOf(
+    const reason = describeDataLoss(
       directory,
       () => claims.isLost('raft') || fileIdentity(directory) !== this.directoryIdentity || isEmptied(),
     );

@@ -24,7 +24,7 @@ import { EXCLUDED_BY_RAFT } from '../raft-settings.ts';
 import { prepareNewDirectory } from '../store/file-store.ts';
 import {
   candidateId,
-  type GroupFacts,
+  type GroupConfig,
   IDENTITY_FILE,
   type NodeIdentity,
   newGroupKeys,
@@ -77,7 +77,7 @@ async function findNode(
   const errorText =
     conflictOf(settings) ??
     claimsOf(host).takePath('raft', directory) ??
-    claimData(settings, host, { feedsKeeper: true });
+    claimData(settings, host, { hasDurabilityProvider: true });
   if (errorText !== null) throw new RaftStartError(errorText);
   // Verify the certificates and ports before this node contacts the group.
   transportOf(settings);
@@ -85,7 +85,7 @@ async function findNode(
   await probePort(settings, 'raft-port', raftPort(settings));
   const stored = readIdentity(systemFiles, directory);
   if (stored !== null) {
-    checkFit(given, stored.group);
+    checkCompatibility(given, stored.group);
     protectIdentity(`${directory}/${IDENTITY_FILE}`, log);
     return new RaftNode(directory, await rescueIfWanted(directory, stored, settings, log), null);
   }
@@ -102,7 +102,7 @@ async function findNode(
     const nodes = [{ id: node, ...ownAddress(settings), isVoter: true }];
     return new RaftNode(directory, newIdentity(settings, node), { nodes, version: OWN_VERSION });
   }
-  const { users, ...joined } = await joinGroup(host, settings, (group) => checkFit(given, group), log);
+  const { users, ...joined } = await joinGroup(host, settings, (group) => checkCompatibility(given, group), log);
   const identity = { ...joined, salt: random32() };
   storeFirstUsers(systemFiles, directory, users);
   writeIdentity(systemFiles, directory, identity);
@@ -118,7 +118,7 @@ async function findAmongPeers(
 ): Promise<RaftNode> {
   const node = candidateId(systemFiles, directory);
   const data = findOldData(settings);
-  const check = (group: GroupFacts) => checkFit(given, group);
+  const check = (group: GroupConfig) => checkCompatibility(given, group);
   const result = await searchPeers({ host, settings, node, hasData: data !== undefined, check, log });
   if (result.kind === 'found')
     return new RaftNode(directory, newIdentity(settings, node), { ...result.members, version: OWN_VERSION });
@@ -191,7 +191,7 @@ function refuseOldData(settings: SettingsStore): void {
 
 /** Creates the identity of a founder. The number of shards may still be 0: `RaftNode.start` fills it in. */
 function newIdentity(settings: SettingsStore, node: NodeId): NodeIdentity {
-  const group: GroupFacts = {
+  const group: GroupConfig = {
     ...newGroupKeys(),
     hashKey: [random32() | 0, random32() | 0],
     shards: settings.number('shards'),
@@ -202,7 +202,7 @@ function newIdentity(settings: SettingsStore, node: NodeId): NodeIdentity {
   return { group, node, salt: random32() };
 }
 
-function fixedSettings({ shards, databases, rules = '' }: GroupFacts) {
+function fixedSettings({ shards, databases, rules = '' }: GroupConfig) {
   return [
     ['shards', shards],
     ['databases', databases],
@@ -214,7 +214,7 @@ function fixedSettings({ shards, databases, rules = '' }: GroupFacts) {
  * Throws RaftStartError if a setting conflicts with the group's value. Settings left at their defaults take the group's
  * value.
  */
-function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
+function checkCompatibility({ values }: LoadedSettings, group: GroupConfig): void {
   for (const [name, fixed] of fixedSettings(group)) {
     const value = values.get(name);
     if (value !== fixed && value !== settingByName(name)!.defaultValue)

@@ -18,7 +18,7 @@ import { DataLink } from '../data/data-link.ts';
 import { FIRST_VERSION } from '../group-version.ts';
 import { betweenSlices } from '../long-work.ts';
 import { NodeTiming } from '../node-timing.ts';
-import { RaftWords } from '../raft-memory.ts';
+import { SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import type { RegionHost, RegionPorts } from '../region-ports.ts';
 import { Regions } from '../regions.ts';
@@ -31,14 +31,14 @@ import { NodeNetwork } from './node-network.ts';
 import { NodeStores } from './node-stores.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
 import { UserReplication } from './user-replication.ts';
-import { VersionKeeper } from './version-keeper.ts';
+import { GroupVersionManager } from './group-version-manager.ts';
 
 const HEARTBEATS_PER_ELECTION = 8;
 const TICKS_PER_HEARTBEAT = 4;
 const MAX_HEARTBEAT_MS = 100;
 /** Leases are safe as long as no clock runs fast or slow by more than this fraction. chrony slews by at most 8.3 %. */
 const CLOCK_DRIFT = 0.1;
-const UPKEEP_MS = 100;
+const MAINTENANCE_MS = 100;
 /**
  * A worker that runs a script counts as stuck only after this time, because the resulting election would undo the
  * script's writes. Nothing else can stop an endless script that has already written.
@@ -58,7 +58,7 @@ export class RaftThread implements RegionHost {
   readonly network: NodeNetwork;
   readonly space: DiskReserve;
   readonly identityFile: IdentityFile;
-  readonly versions: VersionKeeper;
+  readonly versions: GroupVersionManager;
   readonly users: UserReplication;
   readonly requests = new GroupRequests(this);
   readonly addresses = new MemberAddresses(this);
@@ -71,7 +71,7 @@ export class RaftThread implements RegionHost {
   private readonly acceptor: MessagePort;
   private readonly stores: NodeStores;
   private readonly dataLink: DataLink;
-  private readonly words: RaftWords;
+  private readonly words: SharedRaftState;
   private readonly stuckThreads: StuckThreads;
   private ticks: NodeJS.Timeout | undefined;
   private tickedAtMs = 0;
@@ -94,11 +94,11 @@ export class RaftThread implements RegionHost {
     this.settings = new SettingsStore(memory.settings);
     this.stores = new NodeStores(data.directory, identity, this.settings, new DiskWaits(memory.journal, systemClock));
     this.identityFile = new IdentityFile(this);
-    this.versions = new VersionKeeper(this);
+    this.versions = new GroupVersionManager(this);
     this.users = new UserReplication(this);
     this.network = new NodeNetwork(this);
     this.dataLink = new DataLink(memory, data.ports);
-    this.words = new RaftWords(memory.features.raft!);
+    this.words = new SharedRaftState(memory.features.raft!);
     // This thread takes no latch, so it needs no thread number of its own.
     const access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR);
     this.space = this.createReserve(access);
@@ -162,7 +162,7 @@ export class RaftThread implements RegionHost {
     this.dataLink.listen(() => this.regions.wake());
     betweenSlices(() => this.network.repeatHeartbeats());
     this.startTicks();
-    setInterval(() => this.upkeep(), UPKEEP_MS);
+    setInterval(() => this.runMaintenance(), MAINTENANCE_MS);
   }
 
   private startTicks(): void {
@@ -201,17 +201,17 @@ export class RaftThread implements RegionHost {
     this.users.follow();
   }
 
-  private upkeep(): void {
+  private runMaintenance(): void {
     this.settings.refresh();
     this.network.links.dialMissing();
     this.addresses.search();
     this.stores.seal();
-    if (this.directoryLoss === null) void this.space.upkeep();
+    if (this.directoryLoss === null) void this.space.runMaintenance();
     else for (const { disks } of this.regions.all) disks.fail(this.directoryLoss);
     if (this.regions.all.some(({ disks }) => disks.hasFailedAlone))
       this.dataLink.refuseWrites(this.directoryLoss === null ? ERRNO.EIO : ERRNO.ENOENT);
     this.requests.announceAddress();
-    this.versions.upkeep();
+    this.versions.runMaintenance();
     this.followTimeout();
     this.publishNode();
     this.stuckThreads.check(this.nowMs());

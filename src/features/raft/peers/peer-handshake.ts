@@ -11,7 +11,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import { randomHex } from '../../../env/random.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION } from '../group-version.ts';
-import type { GroupFacts } from '../store/node-identity.ts';
+import type { GroupConfig } from '../store/node-identity.ts';
 import type { FrameSocket } from './frame-socket.ts';
 
 /**
@@ -25,7 +25,7 @@ const NONCE_BYTES = 16;
 export type Purpose = 'link' | 'snapshot' | 'call';
 
 export interface Credentials {
-  readonly group: Pick<GroupFacts, 'id' | 'secret' | 'electionMs'>;
+  readonly group: Pick<GroupConfig, 'id' | 'secret' | 'electionMs'>;
   readonly node: NodeId;
   /** Returns the group version that the peer must support. If this method is absent, any version is accepted. */
   requiredVersion?(): number;

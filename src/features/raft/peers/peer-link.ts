@@ -5,7 +5,7 @@
  * All other messages bypass that queue, so even a gigabyte-sized log entry does not cause an election.
  */
 import Denque from 'denque';
-import { newPooledBuffer, requireRoom } from '../../../../native-free-shm/system-room.ts';
+import { newPooledBuffer, requireMemory } from '../../../../native-free-shm/available-memory.ts';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
@@ -16,7 +16,7 @@ import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
  */
 const MAX_WAITING_BYTES = 64 * 2 ** 20;
 /** The thread yields to the event loop after sending this many fragments. */
-const BURST_PIECES = 8;
+const BURST_FRAGMENTS = 8;
 const LENGTH_BYTES = 6;
 
 export type Deliver = (region: number, message: Message) => void;
@@ -34,7 +34,7 @@ export function heartbeatOf(message: Append): Append {
 }
 
 /** Yields the frames of a long message. */
-function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generator<WaitingFrame> {
+function* fragmentMessage(region: number, parts: Uint8Array[], bytes: number): Generator<WaitingFrame> {
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUIntLE(bytes, 0, LENGTH_BYTES);
   yield { region, type: FRAME.long, parts: [length], bytes: LENGTH_BYTES };
@@ -92,7 +92,7 @@ export class PeerLink {
     // Send a separate heartbeat now: the leader counts this message as a heartbeat, but it may take long to arrive.
     this.send(region, heartbeatOf(message as Append));
     if (this.waitingBytes > MAX_WAITING_BYTES) return;
-    for (const frame of inPieces(region, parts, bytes)) {
+    for (const frame of fragmentMessage(region, parts, bytes)) {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;
     }
@@ -106,7 +106,7 @@ export class PeerLink {
     for (let sent = 0; waiting.length > 0 && frames.reason === null; sent++) {
       if (frames.socket.writableNeedDrain)
         return void frames.socket.once('drain', () => setImmediate(() => this.sendWaiting()));
-      if (sent === BURST_PIECES) return void setImmediate(() => this.sendWaiting());
+      if (sent === BURST_FRAGMENTS) return void setImmediate(() => this.sendWaiting());
       const { type, parts, bytes } = waiting.shift()!;
       this.waitingBytes -= bytes;
       frames.send(type, parts, bytes);
@@ -128,7 +128,7 @@ export class PeerLink {
   private expectLong(bytes: number): void {
     try {
       // Require twice the size, because applying the log entries needs a second copy, whose allocation must not fail.
-      requireRoom(2 * bytes);
+      requireMemory(2 * bytes);
       this.long = newPooledBuffer(bytes);
       this.longBytes = 0;
     } catch {

@@ -9,8 +9,8 @@ import { answerGreeting, type Credentials, greet, type Hello, type Purpose } fro
  * Limits the number of pending handshakes, which use file descriptors. The oldest is closed first, so unauthenticated
  * peers cannot lock out a member by idling.
  */
-const MAX_STRANGERS = 64;
-const MAX_STRANGER_BYTES = 32 * 1024;
+const MAX_PENDING_HANDSHAKES = 64;
+const MAX_HANDSHAKE_BYTES = 32 * 1024;
 const MIN_LINK_TIMEOUT_MS = 1250;
 /** The timeout for snapshots, calls and incoming handshakes, which are more expensive to restart than a link. */
 const LONG_TIMEOUT_MS = 10_000;
@@ -24,7 +24,7 @@ export class PeerPort {
   /** The transport for new connections. */
   transport: Transport;
   readonly own: Credentials;
-  private readonly strangers = new Set<Socket>();
+  private readonly pendingHandshakes = new Set<Socket>();
 
   constructor(own: Credentials, transport: Transport) {
     this.own = own;
@@ -52,15 +52,15 @@ export class PeerPort {
    * Runs the handshake on an incoming socket, and calls `use` if the other side proves that it belongs to the group.
    */
   accept(socket: Socket, use: (frames: FrameSocket, hello: Hello) => void): void {
-    const { strangers } = this;
-    const [oldest] = strangers;
-    if (strangers.size >= MAX_STRANGERS && strangers.delete(oldest)) oldest.destroy();
-    strangers.add(socket);
-    socket.on('error', () => {}).on('close', () => strangers.delete(socket));
-    const frames = new FrameSocket(this.transport.accept(socket), LONG_TIMEOUT_MS, MAX_STRANGER_BYTES);
+    const { pendingHandshakes } = this;
+    const [oldest] = pendingHandshakes;
+    if (pendingHandshakes.size >= MAX_PENDING_HANDSHAKES && pendingHandshakes.delete(oldest)) oldest.destroy();
+    pendingHandshakes.add(socket);
+    socket.on('error', () => {}).on('close', () => pendingHandshakes.delete(socket));
+    const frames = new FrameSocket(this.transport.accept(socket), LONG_TIMEOUT_MS, MAX_HANDSHAKE_BYTES);
     answerGreeting(frames, this.own).then(
       (hello) => {
-        strangers.delete(socket);
+        pendingHandshakes.delete(socket);
         frames.trust(this.timeoutMs(hello.purpose));
         use(frames, hello);
       },

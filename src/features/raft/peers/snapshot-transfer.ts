@@ -19,7 +19,7 @@ import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
  */
 const WINDOW = 16;
 /** The receiver syncs periodically, because a single sync of the whole file would delay the syncs of the logs. */
-const SYNC_EVERY_PIECES = 64;
+const SYNC_EVERY_CHUNKS = 64;
 const RDB_SUM_BYTES = 8;
 
 export interface SnapshotNotice {
@@ -32,7 +32,7 @@ export interface SnapshotNotice {
  * Yields the chunks of an RDB file, then throws DamageError if its checksum is wrong. Otherwise the receiver would
  * replace its own files with a snapshot that it cannot load.
  */
-async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
+async function* verifiedChunks(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
   const crc = new Crc64();
   let end = Buffer.alloc(0);
   for await (const piece of file) {
@@ -62,7 +62,7 @@ export async function sendSnapshot(
     frames.sendJson({ region, offer, bytes: fstatSync(fd).size } satisfies SnapshotNotice);
     let sum = 0;
     let unconfirmed = 0;
-    for await (const piece of checkedPieces(file, path)) {
+    for await (const piece of verifiedChunks(file, path)) {
       sum = crc32(piece, sum);
       frames.send(FRAME.piece, [piece], piece.length);
       if (unconfirmed < WINDOW) unconfirmed++;
@@ -88,7 +88,7 @@ export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, pa
       const piece = await frames.next(FRAME.piece);
       sum = crc32(piece, sum);
       await file.writeFile(piece);
-      if (pieces % SYNC_EVERY_PIECES === 0) await file.datasync();
+      if (pieces % SYNC_EVERY_CHUNKS === 0) await file.datasync();
       frames.sendJson({ written: (written += piece.length) });
     }
     if ((await frames.nextJson<{ sum: number }>()).sum !== sum)

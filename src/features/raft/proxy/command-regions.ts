@@ -8,7 +8,7 @@ import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+import { MODE, type SharedRaftState, READ_MODE } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
@@ -18,7 +18,7 @@ export class CommandRegions {
   /** True if the setting raft-redirect is `moved`. */
   redirects = false;
   private readonly worker: WorkerThread;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly gate: RegionGate;
 
   constructor(worker: WorkerThread, gate: RegionGate) {

@@ -20,10 +20,10 @@ import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
+import { MODE, type SharedRaftState, READ_MODE, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { CommandRegions } from './command-regions.ts';
-import { mayLeaveInTransaction, ROUTE, routeOf } from './command-routes.ts';
+import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { GroupChanges } from './group-changes.ts';
 import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
 import { LeaderTunnel } from './leader-tunnel.ts';
@@ -44,7 +44,7 @@ const PIPELINE_FAILS_MS = 20;
  */
 export class CommandRelay implements Relay {
   private readonly worker: WorkerThread;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   /** The ROUTE of each command, indexed by Command.id. */
   private readonly routes: Uint8Array;
   private readonly regions: CommandRegions;
@@ -151,7 +151,7 @@ export class CommandRelay implements Relay {
     if (outcome !== RUN) return outcome;
     return region === HERE
       ? this.runHere(session, command, route, args)
-      : this.sendAway(session, command, args, region);
+      : this.forwardOrRedirect(session, command, args, region);
   }
 
   private mayFollow({ hasCapacity, requests }: RelayedClient, region: number): boolean {
@@ -247,7 +247,7 @@ export class CommandRelay implements Relay {
     const outcome = dispatcher.dispatchCommand(session, withHandlers(command), args);
     this.isSubscribing = false;
     const client = this.clients.get(session);
-    if (outcome !== ANSWERED || reply.isCut || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
+    if (outcome !== ANSWERED || reply.isTruncated || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
     const bytes = copyOf(reply.buf, start, reply.pos);
     reply.rewind(start);
     return client.holdUntilSubscribed(bytes);
@@ -255,7 +255,7 @@ export class CommandRelay implements Relay {
 
   // ---- commands that cannot run here
 
-  private sendAway(session: Session, command: CommandInfo, args: Args, region: number): typeof RUN | DispatchResult {
+  private forwardOrRedirect(session: Session, command: CommandInfo, args: Args, region: number): typeof RUN | DispatchResult {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
     if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
@@ -265,7 +265,7 @@ export class CommandRelay implements Relay {
     if (leader === null || leadsSoon || (slot >= 0 && !this.hasLeader(region)))
       return this.awaitLeader(session, command, args);
     if (slot >= 0) return this.refuse(session, command, `MOVED ${slot} ${leader.host}:${leader.port}`);
-    const refusal = this.refusalToLeave(session, command);
+    const refusal = this.forwardingError(session, command);
     if (refusal !== null) return client.isBusy ? client.park(args) : this.refuse(session, command, refusal);
     const { reply, counters } = this.worker;
     const route = this.routes[command.id];
@@ -302,9 +302,9 @@ export class CommandRelay implements Relay {
     );
   }
 
-  private refusalToLeave({ multi, tracking }: Session, command: CommandInfo): string | null {
+  private forwardingError({ multi, tracking }: Session, command: CommandInfo): string | null {
     if (tracking !== null && tracking.redirect !== 0 && !tracking.broadcast && !command.isWrite) return NO_REDIRECT;
-    const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.routes[one.id]));
+    const local = multi?.commands.find((one) => !mayForwardInTransaction(one, this.routes[one.id]));
     return local === undefined
       ? null
       : `ERR '${local.shownName}' acts on this node only, but the transaction needs the leader`;

@@ -52,6 +52,6 @@ export function routeOf(command: CommandInfo): number {
  * Returns true if a transaction that contains this command may be forwarded to the leader. `route` is the result of
  * `routeOf`.
  */
-export function mayLeaveInTransaction(command: CommandInfo, route: number): boolean {
+export function mayForwardInTransaction(command: CommandInfo, route: number): boolean {
   return (route >= ROUTE.data && route <= ROUTE.both) || ANYWHERE.test(command.fullName);
 }

@@ -5,13 +5,13 @@ import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
 import { leaderOf } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { type RaftWords, STATUS } from '../raft-memory.ts';
+import { type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 
 /** One instance per worker. Changes are detected only by polling with `take`. */
 export class GroupChanges {
   private readonly worker: WorkerThread;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   /** Three values per region, as last seen: the leader, the mode, and the version of the description. */
   private readonly seen: Float64Array;
   private timer: Timer | null = null;

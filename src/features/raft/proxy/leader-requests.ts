@@ -205,7 +205,7 @@ export class LeaderRequests implements LinkEvents {
   received(): void {
     this.silentMs = NEVER;
     this.flush();
-    this.regulate();
+    this.applyBackpressure();
     if (this.link?.member.id === ownId(this.worker.server.features.raft!)) this.schedule();
     this.onProgress();
   }
@@ -303,7 +303,7 @@ export class LeaderRequests implements LinkEvents {
   }
 
   /** Applies backpressure: pauses reading from the link while the client is not reading, and resumes afterwards. */
-  regulate(): void {
+  applyBackpressure(): void {
     this.link?.setPaused(this.link.isReady && this.isClientSlow);
   }
 

@@ -48,7 +48,7 @@ export class RelayedClient implements Relayed {
   private isParked = false;
   /** The reply of SUBSCRIBE, withheld until the other members have confirmed the subscription. */
   private held: Buffer | null = null;
-  private lastWords: Buffer | null = null;
+  private finalErrorReply: Buffer | null = null;
   private timer: Timer | null = null;
   private owesUnwatch = false;
   /** The ACL rights sent with the last script, or null if the user was unrestricted for all scripts so far. */
@@ -66,7 +66,7 @@ export class RelayedClient implements Relayed {
   // ---- Relayed
 
   get isBusy(): boolean {
-    return this.requests.queue.count > 0 || this.requests.isDelivering || this.lastWords !== null;
+    return this.requests.queue.count > 0 || this.requests.isDelivering || this.finalErrorReply !== null;
   }
 
   get isBlocked(): boolean {
@@ -83,11 +83,11 @@ export class RelayedClient implements Relayed {
   }
 
   failLast(error: string): void {
-    this.lastWords = Buffer.from(`-${error.replace(/[\r\n]/g, ' ')}\r\n`, 'latin1');
+    this.finalErrorReply = Buffer.from(`-${error.replace(/[\r\n]/g, ' ')}\r\n`, 'latin1');
   }
 
   onOutputSent(): void {
-    this.requests.regulate();
+    this.requests.applyBackpressure();
   }
 
   end(): void {
@@ -128,14 +128,14 @@ export class RelayedClient implements Relayed {
    * during a batch.
    */
   readonly continue = (): void => {
-    const { session, requests, lastWords } = this;
+    const { session, requests, finalErrorReply } = this;
     if (raftClient(session).relayed !== this) return;
     if (this.held !== null) this.releaseHeld(this.held);
     else if (this.isParked) this.dispatchParked();
     if (requests.queue.count > 0) return;
-    if (lastWords !== null) {
-      session.peer?.passOn(lastWords, 0, lastWords.length);
-      this.lastWords = null;
+    if (finalErrorReply !== null) {
+      session.peer?.passOn(finalErrorReply, 0, finalErrorReply.length);
+      this.finalErrorReply = null;
     }
     // Notify the connection: if it is closing or moving to another worker, it has been waiting for the last reply.
     session.peer?.onOutputSent();
@@ -195,7 +195,7 @@ export class RelayedClient implements Relayed {
     queue.add(bits);
     if (route === ROUTE.watch && requests.watch === 'none') requests.watch = 'open';
     if (route === ROUTE.snapshot || (command.runsTransaction && requests.snapshot === 'open')) {
-      queue.writeWords([STEP, 'has-snapshot']);
+      queue.writeStrings([STEP, 'has-snapshot']);
       queue.add(REQUEST.silent);
       requests.asksForSnapshot = true;
     }
@@ -210,15 +210,15 @@ export class RelayedClient implements Relayed {
     const { session } = this;
     const { queue } = this.requests;
     const { tracking } = session;
-    if (this.owesUnwatch) queue.writeWords([STEP, 'unwatch']);
+    if (this.owesUnwatch) queue.writeStrings([STEP, 'unwatch']);
     this.owesUnwatch = false;
     if (command.runsTransaction ? session.multi!.runsScripts : command.isScript) this.writeRights();
     if (session.onceNumber !== 0 && command.fullName !== 'watch') {
-      queue.writeWords([STEP, 'once', session.onceName, String(session.onceNumber)]);
+      queue.writeStrings([STEP, 'once', session.onceName, String(session.onceNumber)]);
       session.onceNumber = 0;
     }
     if (tracking === null || tracking.caching === null) return;
-    queue.writeWords([STEP, 'caching', tracking.caching ? 'yes' : 'no']);
+    queue.writeStrings([STEP, 'caching', tracking.caching ? 'yes' : 'no']);
     tracking.caching = null;
   }
 
@@ -232,7 +232,7 @@ export class RelayedClient implements Relayed {
     if (isUnrestricted && this.rights === null) return;
     // Every change of a user replaces its `selectors` array, so comparing identity detects changes.
     if (this.rights?.selectors !== selectors) this.rights = { selectors, text: isUnrestricted ? '' : user.rightsText };
-    this.requests.queue.writeWords([STEP, 'rights', this.rights.text]);
+    this.requests.queue.writeStrings([STEP, 'rights', this.rights.text]);
   }
 
   /**
@@ -246,7 +246,7 @@ export class RelayedClient implements Relayed {
     let bits = requests.watch === 'open' ? REQUEST.watched : 0;
     let at = 0;
     let db = -1;
-    requests.queue.writeWords([STEP, 'multi']);
+    requests.queue.writeStrings([STEP, 'multi']);
     for (const command of multi.commands) {
       at = multi.load(at, args);
       // Check the ACL again: the rights on this node may have changed since the command was queued, and the leader
@@ -255,7 +255,7 @@ export class RelayedClient implements Relayed {
         ? null
         : refuseInExec(session, command, args, db < 0 ? session.db : db);
       if (rejection !== null) {
-        requests.queue.writeWords([STEP, 'rejected', rejection]);
+        requests.queue.writeStrings([STEP, 'rejected', rejection]);
         continue;
       }
       requests.queue.writeCommand(args);

@@ -68,7 +68,7 @@ export class RequestQueue {
     this.write(Buffer.from(text, 'latin1'), 0, text.length);
   }
 
-  writeWords(words: readonly string[]): void {
+  writeStrings(words: readonly string[]): void {
     const frame = frameOf(words);
     this.write(frame, 0, frame.length);
   }

@@ -10,7 +10,7 @@ import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member, NodeId } from '../core/raft-types.ts';
 import { isReachable, leadsAny, membersOf, ownId } from '../group-view.ts';
-import type { RaftWords } from '../raft-memory.ts';
+import type { SharedRaftState } from '../raft-memory.ts';
 import { stateOf } from './link-protocol.ts';
 import { type LinkEvents, MemberLink } from './member-link.ts';
 
@@ -39,7 +39,7 @@ interface Mirror {
  */
 export class SubscriptionLinks {
   private readonly worker: WorkerThread;
-  private readonly raft: RaftWords;
+  private readonly raft: SharedRaftState;
   private readonly session: Session;
   private readonly onProgress: () => void;
   private readonly mirrors = new Map<NodeId, Mirror>();

@@ -13,7 +13,7 @@ export const RESERVE_FILE = 'reserve';
 const CANDIDATE_FILE = 'candidate';
 
 /** The group configuration, fixed for all members when the group is created. */
-export interface GroupFacts {
+export interface GroupConfig {
   readonly id: string;
   /** The shared secret with which members authenticate each other. */
   readonly secret: string;
@@ -35,7 +35,7 @@ export interface NodeIdentity {
    * FIRST_VERSION if absent.
    */
   readonly format?: number;
-  readonly group: GroupFacts;
+  readonly group: GroupConfig;
   readonly node: NodeId;
   /**
    * Seeds the checksums of log entry headers, so that no client can write a value that looks like a valid log entry.
@@ -54,7 +54,7 @@ export interface NodeIdentity {
 }
 
 /** Returns a random id and secret for a new group, both in hexadecimal. */
-export function newGroupKeys(): Pick<GroupFacts, 'id' | 'secret'> {
+export function newGroupKeys(): Pick<GroupConfig, 'id' | 'secret'> {
   return { id: randomHex(16), secret: randomHex(32) };
 }
 

@@ -68,7 +68,7 @@ export class SegmentLog {
     this.firstIndex = segments[0].first;
     for (const segment of obsolete) files.remove(this.pathOf(segment));
     this.fd = files.open(this.pathOf(this.last), OPEN.update);
-    this.cutFile();
+    this.truncateTail();
   }
 
   get lastIndex(): number {
@@ -147,11 +147,11 @@ export class SegmentLog {
    * fails.
    */
   private undoWrite(error: Error): Error {
-    return errorOf(() => this.cutFile()) === null ? error : finalError(error);
+    return errorOf(() => this.truncateTail()) === null ? error : finalError(error);
   }
 
   /** Removes everything after the last log entry (invariant 2). */
-  private cutFile(): void {
+  private truncateTail(): void {
     const { files } = this.deps.disk;
     this.fileBytes = this.last.bytes;
     files.truncate(this.fd, this.fileBytes);
@@ -211,7 +211,7 @@ export class SegmentLog {
       files.syncDirectory(this.directory);
     }
     kept.offsets.length = index + 2 - kept.first;
-    this.cutFile();
+    this.truncateTail();
   }
 
   /**

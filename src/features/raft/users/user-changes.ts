@@ -4,7 +4,7 @@
  */
 import { setUserError } from '../../../commands/connection/acl.ts';
 import { DEFAULT_USER, type ListedUser, OPEN_TO_ALL } from '../../../engine/acl/users.ts';
-import type { Asker } from '../../../engine/api/session/acceptor-requests.ts';
+import type { Requester } from '../../../engine/api/session/acceptor-requests.ts';
 import type { UserChange } from '../../../engine/api/session/user-keeper.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { systemFiles } from '../../../env/files.ts';
@@ -64,7 +64,7 @@ export class UserChanges {
     const store = (stored: StoredUsers): void => {
       if (!place.hasLostDirectory) this.file.store(stored);
     };
-    this.file = new UsersFile({ directory, makeRoom: (bytes) => ask({ kind: 'make-room', bytes }), warn });
+    this.file = new UsersFile({ directory, releaseReserve: (bytes) => ask({ kind: 'make-room', bytes }), warn });
     this.member = new MemberUsers({ users: acceptor.users, store, warn }, readUsers(systemFiles, directory));
     if (!fitsGroup([...this.member.wanted()])) acceptor.startup.fatal(`${TOO_MANY_USERS}. The configured users exceed this limit.`);
   }
@@ -73,15 +73,15 @@ export class UserChanges {
    * Periodically retries failed writes of the users file and uncommitted configuration changes. Call it once, after the
    * Raft thread has started.
    */
-  async upkeep(): Promise<void> {
+  async runMaintenance(): Promise<void> {
     void this.file.flush();
     if (this.member.hasPending && this.waiting === 0) {
-      const reply = await this.inTurn((endMs) => this.commit(null, endMs));
+      const reply = await this.runSerialized((endMs) => this.commit(null, endMs));
       if (reply !== OK && reply !== this.lastError)
         this.acceptor.log.line('warning', `The configured users have not been committed to the group yet: ${reply.slice(1).trim()}`);
       this.lastError = reply;
     }
-    this.acceptor.host.after(RETRY_MS, () => this.acceptor.host.watch(this.upkeep()));
+    this.acceptor.host.after(RETRY_MS, () => this.acceptor.host.watch(this.runMaintenance()));
   }
 
   /** Activates committed users, and notifies the Raft thread once no client retains access that they revoke. */
@@ -92,17 +92,17 @@ export class UserChanges {
   }
 
   /** Executes an ACL command, and sends its reply. */
-  async answer(asker: Asker, command: UserCommand): Promise<void> {
+  async answer(asker: Requester, command: UserCommand): Promise<void> {
     if (this.waiting >= MAX_WAITING)
       return this.acceptor.answer(asker, errorReply('TRYAGAIN Too many changes of users are waiting'));
-    await this.inTurn(async (endMs) => {
+    await this.runSerialized(async (endMs) => {
       const running = (this.running = { session: asker.session, isRevoked: false });
       const reply = await this.commit(command, endMs).finally(() => (this.running = null));
       this.acceptor.answer(asker, reply, running.isRevoked);
     });
   }
 
-  private inTurn<T>(run: (endMs: number) => Promise<T>): Promise<T> {
+  private runSerialized<T>(run: (endMs: number) => Promise<T>): Promise<T> {
     const { settings, host } = this.acceptor;
     settings.refresh();
     const ms = Math.max(settings.number('raft-wait'), TIMEOUT_ELECTIONS * settings.number('raft-election-timeout'));

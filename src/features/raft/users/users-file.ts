@@ -31,7 +31,7 @@ export function storeFirstUsers(files: Files, directory: string, users: GroupUse
 export interface UsersFileDeps {
   readonly directory: string;
   /** Releases this many bytes from the disk reserve. */
-  makeRoom(bytes: number): Promise<unknown>;
+  releaseReserve(bytes: number): Promise<unknown>;
   warn(text: string): void;
 }
 
@@ -85,7 +85,7 @@ export class UsersFile {
       await replace();
     } catch (error) {
       if (!lacksSpace(error as Error)) throw error;
-      await this.deps.makeRoom(content.length);
+      await this.deps.releaseReserve(content.length);
       await replace();
     }
   }

@@ -3,7 +3,7 @@
  * format of FEED READ.
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';

@@ -16,7 +16,7 @@ const MAX_POSITION_BYTES = 57;
 
 /** Returns the error reply if this server is a Raft member that cannot serve the change feed, or null. */
 function groupRefusal({ server: { placement, replication, journals } }: Session): string | null {
-  if (!journals[0].feedsKeeper) return null;
+  if (!journals[0].hasDurabilityProvider) return null;
   if (placement!.hasRegions) return FEED_ERROR.regions;
   if (replication.isStandby) return FEED_ERROR.standby;
   return replication.marks.feedBytes === 0 ? FEED_ERROR.offAtLeader : null;

@@ -39,7 +39,7 @@ export class DurableHead {
   now(): number {
     const { log, durability, ctx } = this.deps;
     const head = log.headNow();
-    if (durability.journals[0].feedsKeeper) return this.synced.update(head, durability.journals);
+    if (durability.journals[0].hasDurabilityProvider) return this.synced.update(head, durability.journals);
     ctx.refreshRules();
     // A disk failure does not delay replication, just as it does not delay the replies to reads.
     if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);

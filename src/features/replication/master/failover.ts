@@ -46,17 +46,17 @@ export class Failover {
     log.line('notice', 'FAILOVER requested: writes are paused until a replica has all changes');
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
-    this.look(order);
+    this.checkProgress(order);
   }
 
-  private look(order: FailoverRequest): void {
+  private checkProgress(order: FailoverRequest): void {
     const { host, stream, clientPause } = this.deps;
     if (this.order !== order) return;
     // Read this before the offset, so that the offset includes the deletions of a MIGRATE that has just finished.
     const { isMovingKeys } = clientPause;
     // Read the offset again on every poll: a PUBLISH that began before the pause takes no latch, and can still advance
     // it.
-    const offset = stream.askForAll();
+    const offset = stream.requestFinalAck();
     const replicas = stream.replicas.all();
     const complete = order.candidates.find(({ client }) =>
       replicas.some((replica) => replica.client === client && replica.acked >= offset),
@@ -65,7 +65,7 @@ export class Failover {
     if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));
     else if (isLate) this.end('no replica caught up before the timeout');
-    else host.after(POLL_MS, () => this.look(order));
+    else host.after(POLL_MS, () => this.checkProgress(order));
   }
 
   /** Makes this server a replica of `address`, which has the form of the setting replicaof. */

@@ -14,7 +14,7 @@ import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
-import type { DataKeeper } from '../../../server/main/feature.ts';
+import type { DurabilityProvider } from '../../../server/main/feature.ts';
 import { type Cut, type Snapshots, temporaryName } from '../../../server/persistence/snapshots.ts';
 import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../../server/threads/background-tasks.ts';
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
@@ -33,7 +33,7 @@ const PROOF_POLL_MS = 1;
  */
 const PROOF_TIMEOUT_MS = 10_000;
 const NOT_LEADER = 'this member is no longer the Raft leader';
-const GAVE_WAY = 'the transfer was aborted because Raft needs to take its own snapshot';
+const YIELDED_TO_RAFT = 'the transfer was aborted because Raft needs to take its own snapshot';
 
 export interface FullSyncDeps {
   readonly host: Host;
@@ -48,7 +48,7 @@ export interface FullSyncDeps {
   readonly supervisor: Supervisor;
   /** The counters of the acceptor. */
   readonly counters: Float64Array;
-  readonly dataKeeper: () => Pick<DataKeeper, 'beginProof' | 'isDiskFull'> | undefined;
+  readonly durabilityProvider: () => Pick<DurabilityProvider, 'beginProof' | 'isDiskFull'> | undefined;
 }
 
 /**
@@ -114,7 +114,7 @@ export class FullSync {
    * Aborts a diskless transfer so that Raft can take a snapshot. Such a transfer would otherwise last as long as its
    * slowest replica takes.
    */
-  giveWay(): void {
+  yieldToRaftSnapshot(): void {
     if (!this.isDiskless) return;
     this.wasTooSlow = true;
     this.deps.saves[SAVE.stop] = 1;
@@ -145,7 +145,7 @@ export class FullSync {
 
   /** Takes the snapshot and passes it to the workers. Returns the error, or ''. */
   private async transfer(): Promise<string> {
-    if (!this.isDiskless && this.deps.dataKeeper()?.isDiskFull()) return 'the disk is too full for a snapshot file';
+    if (!this.isDiskless && this.deps.durabilityProvider()?.isDiskFull()) return 'the disk is too full for a snapshot file';
     const cut = await this.deps.snapshots.cut(() => this.beginStream());
     if (cut === null) return this.deps.stream.isStandby ? NOT_LEADER : 'the data set is being loaded';
     const shards = cut.roots.map((_, shard) => shard);
@@ -166,9 +166,9 @@ export class FullSync {
    * loading or is not the Raft leader.
    */
   private beginStream(): boolean {
-    const { stream, access, dataKeeper } = this.deps;
+    const { stream, access, durabilityProvider } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0 || stream.isStandby) return false;
-    this.proof = dataKeeper()?.beginProof() ?? null;
+    this.proof = durabilityProvider()?.beginProof() ?? null;
     // Do not start the replication stream for an RDB-only replica: recording it would add cost to every write until
     // repl-backlog-ttl expires.
     const { isRdbOnly } = this.replicas[0].options;
@@ -237,7 +237,7 @@ export class FullSync {
     const dropsSlowReaders = settings.number('repl-lag-limit') === 0;
     const timesFull = access.snapshotMemory.timesFull();
     const { errorText } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders });
-    if (this.wasTooSlow && errorText === STOPPED) return GAVE_WAY;
+    if (this.wasTooSlow && errorText === STOPPED) return YIELDED_TO_RAFT;
     const readers = new BroadcastPipe(pipe);
     const up = replicas.filter((_, reader) => !readers.isGone(reader)).length;
     this.wasTooSlow = up < replicas.length && access.snapshotMemory.timesFull() > timesFull;

@@ -10,7 +10,7 @@ import { canShareSnapshot, FullSync, type FullSyncDeps } from './full-sync.ts';
  * No full sync starts for this time after Raft has requested a snapshot. It is several times the interval at which Raft
  * retries.
  */
-const GIVE_WAY_MS = 1000;
+const RAFT_YIELD_MS = 1000;
 
 /** Queues the replicas that need a snapshot, and runs one FullSync at a time. */
 export class FullSyncs {
@@ -23,7 +23,7 @@ export class FullSyncs {
    * replica can read at its own pace.
    */
   private needsFile = false;
-  private givesWayUntilMs = 0;
+  private yieldUntilMs = 0;
 
   constructor(deps: FullSyncDeps) {
     this.deps = deps;
@@ -47,9 +47,9 @@ export class FullSyncs {
    * Lets Raft take the next snapshot. Otherwise one slow replica, or a succession of fast replicas, could make the Raft
    * log grow without bound.
    */
-  giveWay(): void {
-    this.givesWayUntilMs = this.deps.host.clock.uptimeMs() + GIVE_WAY_MS;
-    this.running?.giveWay();
+  yieldToRaftSnapshot(): void {
+    this.yieldUntilMs = this.deps.host.clock.uptimeMs() + RAFT_YIELD_MS;
+    this.running?.yieldToRaftSnapshot();
   }
 
   /** Starts the next full sync if one is due. Called ten times a second, and when a replica connects or disconnects. */
@@ -57,7 +57,7 @@ export class FullSyncs {
     const { host, stream, snapshots, access } = this.deps;
     this.waiting = this.waiting.filter((one) => stream.replicas.isConnected(one) && this.running?.join(one) !== true);
     if (this.running !== null) return this.running.stopIfUnwanted();
-    if (this.waiting.length === 0 || snapshots.running || host.clock.uptimeMs() < this.givesWayUntilMs) return;
+    if (this.waiting.length === 0 || snapshots.running || host.clock.uptimeMs() < this.yieldUntilMs) return;
     if ((access.stateBits() & (STATE.loading | STATE.shuttingDown)) !== 0) return;
     const [first] = this.waiting;
     const group = this.waiting.filter((one) => canShareSnapshot(one, first));
@@ -68,9 +68,9 @@ export class FullSyncs {
   }
 
   private isDiskless(group: readonly WaitingReplica[]): boolean {
-    const { settings, dataKeeper } = this.deps;
-    const isWanted = (settings.flag('repl-diskless-sync') && !this.needsFile) || dataKeeper()?.isDiskFull() === true;
-    return isWanted && group.every(({ options }) => options.takesMarkedEnd);
+    const { settings, durabilityProvider } = this.deps;
+    const isWanted = (settings.flag('repl-diskless-sync') && !this.needsFile) || durabilityProvider()?.isDiskFull() === true;
+    return isWanted && group.every(({ options }) => options.supportsEofMarker);
   }
 
   /**

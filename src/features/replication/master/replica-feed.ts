@@ -98,8 +98,8 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const head = log.position();
     if (head === null || !log.resume(index, request.id, request.position)) return false;
     this.historyName = historyName;
-    this.lines = options.takesNewId
-      ? `+CONTINUE ${head.id}${this.writerWords(head.dialect, true)}\r\n`
+    this.lines = options.supportsPsync2
+      ? `+CONTINUE ${head.id}${this.psyncReplySuffix(head.dialect, true)}\r\n`
       : '+CONTINUE\r\n';
     this.phase = 'stream';
     control.log(`Partial resynchronization request from ${name} accepted, from offset ${request.position + 1}`);
@@ -113,7 +113,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.hasCut = true;
     if (!this.replica.options.isRdbOnly) this.historyName = historyName;
     if (this.replica.usesPsync)
-      this.lines += `+FULLRESYNC ${id} ${offset}${this.writerWords(dialect, this.deps.log.follows)}\r\n`;
+      this.lines += `+FULLRESYNC ${id} ${offset}${this.psyncReplySuffix(dialect, this.deps.log.follows)}\r\n`;
     this.continue();
   }
 
@@ -123,11 +123,11 @@ export class ReplicaFeed implements ReplicaFeedLink {
    * (`mayPassOn`), it also needs that server's version. The backlog still contains such records after a promotion, and
    * Skein's own records behave the same under every version.
    */
-  private writerWords(dialect: PeerDialectName, mayPassOn: boolean): string {
-    const { takesDialect, takesOrigin } = this.replica.options;
+  private psyncReplySuffix(dialect: PeerDialectName, mayPassOn: boolean): string {
+    const { supportsDialect, supportsOrigin } = this.replica.options;
     const { redisVersion } = this.deps.log.link;
-    const origin = takesOrigin && mayPassOn && redisVersion > 0 ? ` origin=${redisVersion}` : '';
-    return takesDialect ? ` ${dialect}${origin}` : '';
+    const origin = supportsOrigin && mayPassOn && redisVersion > 0 ? ` origin=${redisVersion}` : '';
+    return supportsDialect ? ` ${dialect}${origin}` : '';
   }
 
   sendSnapshot(snapshot: SnapshotSource): void {

@@ -43,7 +43,7 @@ export class ShutdownWait {
     await clientPause.waitForMoves(mayWait);
     const offset = stream.headNow();
     while (mayWait() && this.lagging(offset).length > 0) {
-      stream.askForAll();
+      stream.requestFinalAck();
       await pause(POLL_MS);
     }
     return this.finish(offset);

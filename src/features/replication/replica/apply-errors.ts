@@ -59,7 +59,7 @@ export class ApplyErrors {
     // replication offset.
     applyError.set(reason, Math.max(replication.headNow(), applyError.exists ? applyError.offset : 0));
     refuseStaleReads(settings, access, replication);
-    replication.link.news.recordApplyError(applyError.text);
+    replication.link.notifier.recordApplyError(applyError.text);
     control.logAt('warning', `Replication has stopped: ${applyError.text}. ${advice}`);
     const content = Buffer.from(`${applyError.offset} ${applyError.text}\n`, 'latin1');
     this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
@@ -86,7 +86,7 @@ export class ApplyErrors {
     if (!replication.applyError.exists) return;
     this.changeFile(() => systemFiles.remove(filePath(settings)));
     replication.applyError.clear();
-    replication.link.news.recordApplyError('');
+    replication.link.notifier.recordApplyError('');
     refuseStaleReads(settings, access, replication);
     control.logAt('warning', `The replication error is cleared: ${reason}`);
   }

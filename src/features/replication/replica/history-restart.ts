@@ -20,8 +20,8 @@ import { applyDialectSetting, configuredDialect } from '../master/stream-dialect
 import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the replication position at the end of a clean shutdown, provided that the journals contain all data. */
-export function saveHistory({ settings, access, memory, stream, log, dataKeeper }: Acceptor): void {
-  if (dataKeeper !== undefined) return;
+export function saveHistory({ settings, access, memory, stream, log, durabilityProvider }: Acceptor): void {
+  if (durabilityProvider !== undefined) return;
   const position = stream.position();
   const home = dataSetLocation(settings);
   const hasAllData =
@@ -40,10 +40,10 @@ export function saveHistory({ settings, access, memory, stream, log, dataKeeper 
  * Restores the role, and the replication position stored in the loaded files. Runs at startup, under all latches, after
  * the data is loaded.
  */
-export function resumeHistory({ host, settings, access, memory, stream, dataDirectory, dataKeeper }: Acceptor): void {
+export function resumeHistory({ host, settings, access, memory, stream, dataDirectory, durabilityProvider }: Acceptor): void {
   // With Raft, ignore the stored position: the files from which the group was bootstrapped do not describe its current
   // data.
-  const position = dataKeeper === undefined ? dataDirectory.streamPosition : null;
+  const position = durabilityProvider === undefined ? dataDirectory.streamPosition : null;
   switchRole(settings, access, stream);
   if (position === null) return applyDialectSetting(settings, stream);
   adoptHistory(access, stream, position);

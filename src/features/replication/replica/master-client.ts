@@ -40,7 +40,7 @@ export class MasterClient {
    * initially -1.
    */
   private asked = -1;
-  private toldSynced = -1;
+  private reportedSynced = -1;
 
   /** `resume` must cause another call of `apply`. */
   constructor(worker: WorkerThread, socket: MasterSocket, applyErrors: ApplyErrors, resume: () => void) {
@@ -54,7 +54,7 @@ export class MasterClient {
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       executor,
-      hold: dispatcher.pipelineBatch.hold,
+      hold: dispatcher.pipelineBatch.runner,
       calls: dispatcher.calls,
       transactions: dispatcher.transactions,
       scripting,
@@ -94,7 +94,7 @@ export class MasterClient {
     const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
     if (!mayRun) this.commands.leavePriority();
     const needsMore = mayRun && this.runTurn(turnMs);
-    if (this.asked > this.toldSynced) this.reportSynced();
+    if (this.asked > this.reportedSynced) this.reportSynced();
     return needsMore || this.hasStopped;
   }
 
@@ -106,7 +106,7 @@ export class MasterClient {
     const { socket } = this;
     this.offset += socket.bytes;
     socket.frameBytes = 0;
-    socket.use(socket.bytes);
+    socket.consume(socket.bytes);
   }
 
   /**
@@ -124,7 +124,7 @@ export class MasterClient {
     this.session.nowMs = worker.readClock();
     const beganMs = clock.uptimeMs();
     const bytes = commands.run(socket.unread(), beganMs + turnMs - this.spentMs);
-    socket.use(bytes);
+    socket.consume(bytes);
     socket.frameBytes = commands.reader.needBytes;
     this.offset += bytes;
     worker.clientRecords.countRead(this.session.record, bytes);
@@ -156,7 +156,7 @@ export class MasterClient {
     dispatcher.publish();
     // Report progress only while still a replica: after a promotion, the offset belongs to a different replication
     // history.
-    if (replication.follows) replication.link.news.recordApplied(replication.headNow());
+    if (replication.follows) replication.link.notifier.recordApplied(replication.headNow());
   }
 
   /**
@@ -167,7 +167,7 @@ export class MasterClient {
     const { durability, replication, start } = this.worker;
     if (!durability.journals[0].enabled) return;
     durability.control.register(start.thread);
-    if (this.syncedUpTo(replication.headNow()) > this.toldSynced) this.acknowledge();
+    if (this.syncedUpTo(replication.headNow()) > this.reportedSynced) this.acknowledge();
   }
 
   acknowledge(): void {
@@ -175,8 +175,8 @@ export class MasterClient {
     // Write the journals to their files first: acknowledged data must survive a crash of the process.
     durability.drainAllBlocking();
     const offset = replication.headNow();
-    this.toldSynced = this.syncedUpTo(offset);
-    const synced = this.toldSynced < 0 ? [] : ['FACK', this.toldSynced];
+    this.reportedSynced = this.syncedUpTo(offset);
+    const synced = this.reportedSynced < 0 ? [] : ['FACK', this.reportedSynced];
     // With STOPPED, a Skein master excludes this replica from min-replicas-to-write. Redis and Valkey ignore these two
     // arguments.
     const stopped = replication.applyError.exists ? ['STOPPED', 1] : [];

@@ -22,7 +22,7 @@ import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../..
 import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { fitsBatch } from '../../../engine/dispatch/gate.ts';
-import type { Hold } from '../../../engine/dispatch/hold.ts';
+import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
@@ -34,7 +34,7 @@ import { replyEnd } from '../../../resp/reply-end.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import type { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
-import type { OwingClient } from '../../../storage/backlog/owed-bytes.ts';
+import type { MasterClientState } from '../../../storage/backlog/pending-master-command.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
@@ -71,7 +71,7 @@ function writesDatabase(command: Command): boolean {
 
 export interface MasterCommandsDeps {
   readonly executor: Executor;
-  readonly hold: Hold;
+  readonly hold: PipelineBatchRunner;
   readonly calls: CallStatistics;
   readonly transactions: Transactions;
   readonly scripting: ScriptRuntime;
@@ -95,7 +95,7 @@ export interface MasterCommandsDeps {
  * Starts in the database that the replication stream selected last. Input that `run` has not consumed must be passed
  * again in the next call.
  */
-export class MasterCommands implements OwingClient {
+export class MasterCommands implements MasterClientState {
   readonly reader = new RequestReader();
   stop: number = STOP.input;
   private readonly deps: MasterCommandsDeps;
@@ -174,7 +174,7 @@ export class MasterCommands implements OwingClient {
       this.stop = this.runInput(input);
     } catch (error) {
       // The command has not run, so it must not reach the stream.
-      log.owed.clear();
+      log.pendingCommand.clear();
       reply.rewind(mark);
       throw error;
     } finally {
@@ -248,7 +248,7 @@ export class MasterCommands implements OwingClient {
       next = hold.run(session, pipeline, from, end, Number.POSITIVE_INFINITY);
       errors.checkReply(commands[next - 1]!, hold.lastReplyAt);
       const applied = errors.hasStopped ? next - 1 : next;
-      if (applied > from) log.passOn(input, this.pos, ends[applied - 1], session.db);
+      if (applied > from) log.appendFromMaster(input, this.pos, ends[applied - 1], session.db);
     }
     hold.end(session, pipeline, from, next);
     return next;
@@ -269,7 +269,7 @@ export class MasterCommands implements OwingClient {
       if (command !== null) transactions.queue(session, multi, command, args, command.flagBits);
       return DONE;
     }
-    log.owed.set(input, this.pos, end, this);
+    log.pendingCommand.set(input, this.pos, end, this);
     return this.settle(command === null ? DONE : this.call(command, args, bits));
   }
 
@@ -326,7 +326,7 @@ export class MasterCommands implements OwingClient {
     const before = queued.pos;
     const mark = reply.pos;
     queued.raw(input, this.pos, end);
-    log.owed.set(queued.buf, 0, queued.pos, this);
+    log.pendingCommand.set(queued.buf, 0, queued.pos, this);
     const outcome = this.settle(this.call(command, args, bits));
     queued.rewind(outcome === DONE ? 0 : before);
     if (outcome !== DONE || this.errors.hasStopped) return outcome;
@@ -342,8 +342,8 @@ export class MasterCommands implements OwingClient {
    */
   private settle(outcome: ExecutionResult): ExecutionResult {
     const { log } = this.deps;
-    if (outcome === DONE) log.putOwed();
-    else log.owed.clear();
+    if (outcome === DONE) log.appendPendingCommand();
+    else log.pendingCommand.clear();
     return outcome;
   }
 

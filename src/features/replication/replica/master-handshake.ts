@@ -52,14 +52,14 @@ export function* handshake(settings: SettingsStore, log: StreamLog, notice: (tex
     const answer = yield i === 0 ? commands : [];
     if (name === 'AUTH' && answer.startsWith('-')) throw new LinkError(`Unable to AUTH to MASTER: ${answer}`);
   }
-  return yield* psync(log, yield* askWriter(), notice);
+  return yield* psync(log, yield* detectMasterVersion(), notice);
 }
 
 /**
  * Determines the master's dialect and version with HELLO, which no ACL rule can deny. A master that does not support
  * HELLO is too old to use a newer dialect.
  */
-function* askWriter(): Generator<Words[], Writer, string> {
+function* detectMasterVersion(): Generator<Words[], Writer, string> {
   const texts: string[] = [];
   for (let left = 1, lines = 0; left > 0; left--) {
     if (lines === MAX_REPLY_ITEMS) throw new LinkError('the reply to HELLO is too long');

@@ -65,7 +65,7 @@ export class MasterLink {
   /** The number of full syncs started since this replica last synchronized successfully with this master. */
   private fullSyncs = 0;
   /** True if the most recent connection started a full sync. */
-  private hasCostSnapshot = false;
+  private startedFullSync = false;
   /**
    * Seconds without input from the master. They are counted per `sweep` instead of read from the clock, so that a stall
    * of this thread does not count as a timeout of the master.
@@ -109,7 +109,7 @@ export class MasterLink {
     this.phase = phase;
     replication.link.moveTo(SHOWN[phase.name]);
     refuseStaleReads(settings, access, replication);
-    replication.link.news.recordState();
+    replication.link.notifier.recordState();
   }
 
   /**
@@ -134,14 +134,14 @@ export class MasterLink {
     this.attempt(() => {
       control.log(`Connecting to MASTER ${this.master.replace(' ', ':')}`);
       this.silentSeconds = 0;
-      this.hasCostSnapshot = false;
+      this.startedFullSync = false;
       this.enter({ name: 'connecting' });
       this.socket = new MasterSocket(this.worker, this.master, {
         connected: () => {
           const steps = handshake(settings, replication, (text) => control.log(text));
           control.log('MASTER <-> REPLICA sync started');
           this.enter({ name: 'handshake', steps });
-          this.shakeHands(steps, '');
+          this.continueHandshake(steps, '');
         },
         received: () => {
           this.silentSeconds = 0;
@@ -178,7 +178,7 @@ export class MasterLink {
     const { control, replication } = this.worker;
     const what = this.phase.name === 'online' ? 'Connection with master lost' : 'Sync with master failed';
     control.logAt('warning', `${what}: ${reason}`);
-    replication.link.news.recordFailure(reason, this.phase.name !== 'connecting');
+    replication.link.notifier.recordFailure(reason, this.phase.name !== 'connecting');
     this.disconnect();
     if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
       control.send({ kind: 'handed-over', errorText: reason });
@@ -211,7 +211,7 @@ export class MasterLink {
    * that started no full sync cost the master nothing, and is retried without backoff.
    */
   private backoffMs(): number {
-    if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
+    if (!this.startedFullSync || this.fullSyncs < 2) return 0;
     return Math.min(RETRY_MS * 2 ** (this.fullSyncs - 1), this.worker.settings.number('repl-sync-max-backoff') * 1000);
   }
 
@@ -230,7 +230,7 @@ export class MasterLink {
     while (this.phase.name === 'handshake' || this.phase.name === 'header') {
       const line = socket.line();
       if (line === null) return;
-      if (this.phase.name === 'handshake') this.shakeHands(this.phase.steps, line);
+      if (this.phase.name === 'handshake') this.continueHandshake(this.phase.steps, line);
       else this.beginSnapshot(this.phase.start, line);
     }
     const { phase } = this;
@@ -238,10 +238,10 @@ export class MasterLink {
       if (phase.receiver.take(socket)) this.enter({ name: 'loading' });
       this.worker.replication.link.recordSync(phase.receiver.received, phase.receiver.total);
     }
-    socket.regulate(phase.name === 'online' && phase.client.apply());
+    socket.applyBackpressure(phase.name === 'online' && phase.client.apply());
   };
 
-  private shakeHands(steps: Handshake, line: string): void {
+  private continueHandshake(steps: Handshake, line: string): void {
     const step = steps.next(line);
     if (step.done) this.beginSync(step.value);
     else for (const command of step.value) this.socket!.send(command);
@@ -258,7 +258,7 @@ export class MasterLink {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
       replication.link.recordSync(0, 0);
       this.fullSyncs++;
-      this.hasCostSnapshot = true;
+      this.startedFullSync = true;
       return this.enter({ name: 'header', start });
     }
     control.log('Successful partial resynchronization with master.');
@@ -307,7 +307,7 @@ export class MasterLink {
     this.fullSyncs = 0;
     this.enter({ name: 'online', client });
     const { replication } = this.worker;
-    replication.link.news.recordUp(replication.id, replication.headNow());
+    replication.link.notifier.recordUp(replication.id, replication.headNow());
     client.acknowledge();
   }
 

@@ -87,7 +87,7 @@ export class MasterSocket {
   }
 
   /** Removes bytes from the beginning of the input. */
-  use(bytes: number): void {
+  consume(bytes: number): void {
     const { input } = this;
     input.start += bytes;
     if (input.bytes === 0) input.rewind(KEPT_BYTES);
@@ -104,7 +104,7 @@ export class MasterSocket {
       if (end < 0 && input.length > MAX_LINE_BYTES) throw new LinkError('a reply line from the master is too long');
       if (end < 0) return null;
       const line = input.toString('latin1', 0, end).trimEnd();
-      this.use(end + 1);
+      this.consume(end + 1);
       if (line !== '') return line;
     }
   }
@@ -113,7 +113,7 @@ export class MasterSocket {
    * Applies backpressure: pauses the socket while too much input is buffered, and resumes it otherwise. `needsMore` is
    * true if the buffered input cannot be processed until more arrives.
    */
-  regulate(needsMore: boolean): void {
+  applyBackpressure(needsMore: boolean): void {
     if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }

@@ -36,7 +36,7 @@ export class SnapshotReceiver {
     const bytes = this.target.write(input.subarray(0, end >= 0 ? end : Math.max(input.length - markBytes, 0)));
     const isComplete = bytes === end;
     this.received += bytes;
-    from.use(isComplete ? bytes + markBytes : bytes);
+    from.consume(isComplete ? bytes + markBytes : bytes);
     if (isComplete) this.target.complete();
     return isComplete;
   }

@@ -17,7 +17,7 @@ import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
-import { ELSEWHERE, isClaimed } from '../../../server/persistence/directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED, isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -75,7 +75,7 @@ export class SyncRun {
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings)))
-      return { errorText: ELSEWHERE, cause: 'other' };
+      return { errorText: AOF_DIRECTORY_CHANGED, cause: 'other' };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;
     let begins = false;

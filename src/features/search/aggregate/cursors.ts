@@ -23,7 +23,7 @@ const MAX_CURSOR_BYTES = 256 * 2 ** 20;
 const MAX_MEMORY_SHARE = 0.1;
 /** A read stops after the page that brings its reply to this size, because the rows are copied under the latch. */
 const MAX_READ_BYTES = 4 * 2 ** 20;
-const NO_ROOM = 'OOM not enough memory to store the cursor';
+const OUT_OF_MEMORY = 'OOM not enough memory to store the cursor';
 const SLOT = {
   id: 0,
   indexId: 1,
@@ -45,13 +45,13 @@ const HEADER_BYTES = 12;
  * The metadata of a cursor. `count` is the default number of rows per read, and `total` is the query's row count before
  * LIMIT.
  */
-export type CursorFacts = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 'total' | 'idleMs', number>>;
+export type CursorMetadata = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 'total' | 'idleMs', number>>;
 
 /** A view of one slot of the cursor table. Valid only while the latch is held. */
 export type Cursor = Float64Array;
 
 /** Returns one metadata field of a cursor. */
-export function factOf(cursor: Cursor, name: keyof CursorFacts): number {
+export function cursorField(cursor: Cursor, name: keyof CursorMetadata): number {
   return cursor[SLOT[name]];
 }
 
@@ -113,24 +113,24 @@ export class Cursors {
    * Creates a cursor to which the caller will append `bytes` bytes of pages. `maxmemory` is 0 if there is no limit.
    * Throws SearchError if a memory or cursor limit is reached, including `maxPerIndex`.
    */
-  open(facts: CursorFacts, bytes: number, maxmemory: number, maxPerIndex: number): void {
+  open(metadata: CursorMetadata, bytes: number, maxmemory: number, maxPerIndex: number): void {
     const { memory } = this;
     this.sweep(() => true);
     const all = this.all();
-    if (all.filter((cursor) => cursor[SLOT.indexId] === facts.indexId).length >= maxPerIndex)
+    if (all.filter((cursor) => cursor[SLOT.indexId] === metadata.indexId).length >= maxPerIndex)
       throw new SearchError(`INDEX_CURSOR_LIMIT of ${maxPerIndex} has been reached for an index`);
     if (all.length === MAX_CURSORS) throw new SearchError(`Too many cursors: at most ${MAX_CURSORS} can be open`);
     const maxBytes = Math.min(MAX_CURSOR_BYTES, maxmemory * MAX_MEMORY_SHARE || MAX_CURSOR_BYTES);
     if (all.reduce((sum, cursor) => sum + cursor[SLOT.bytes], bytes) > maxBytes)
       throw new SearchError('OOM the open cursors need too much memory');
     if (memory.cursorRoot === 0) {
-      if (!memory.arena.reserve(TABLE_BYTES)) throw new SearchError(NO_ROOM);
+      if (!memory.arena.reserve(TABLE_BYTES)) throw new SearchError(OUT_OF_MEMORY);
       memory.cursorRoot = memory.arena.allocateZeroed(TABLE_BYTES);
     }
     const [cursor] = this.slots((id) => id === 0, 1);
-    for (const [name, value] of Object.entries(facts)) cursor[SLOT[name as keyof CursorFacts]] = value;
+    for (const [name, value] of Object.entries(metadata)) cursor[SLOT[name as keyof CursorMetadata]] = value;
     cursor[SLOT.bytes] = bytes;
-    cursor[SLOT.expiryMs] = this.nowMs + facts.idleMs;
+    cursor[SLOT.expiryMs] = this.nowMs + metadata.idleMs;
   }
 
   private header(block: number): Buffer {
@@ -143,7 +143,7 @@ export class Cursors {
     const end = HEADER_BYTES + page.length;
     if (!arena.reserve(end)) {
       this.clear(cursor);
-      throw new SearchError(NO_ROOM);
+      throw new SearchError(OUT_OF_MEMORY);
     }
     const block = arena.allocate(end);
     const bytes = arena.bytesOf(block, end);

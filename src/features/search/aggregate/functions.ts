@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { RealDate } from '../../../env/real-time.ts';
 import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
@@ -35,7 +35,7 @@ export type ExpressionFunction = readonly [
  * Returns text[start, end). A V8 sliced string keeps its whole parent alive while the budget counts only the slice, so
  * a slice that is much shorter than its parent is copied.
  */
-function partOf(text: string, start: number, end: number): string {
+function substringOf(text: string, start: number, end: number): string {
   const part = text.slice(start, end);
   return text.length - part.length > ENTRY_BYTES ? Buffer.from(part, 'latin1').toString('latin1') : part;
 }
@@ -121,7 +121,7 @@ function substr(value: Value, offset: Value, count: Value): string {
   const text = asText(value, 'substr');
   const [from, length] = [Math.trunc(numberFor(offset, 'substr')), Math.trunc(numberFor(count, 'substr'))];
   const start = from < 0 ? text.length + from : from;
-  return start < 0 ? '' : partOf(text, start, length < 0 ? length : start + length);
+  return start < 0 ? '' : substringOf(text, start, length < 0 ? length : start + length);
 }
 
 function format(pattern: Value, ...args: Value[]): string {
@@ -158,7 +158,7 @@ function split(value: Value, separators: Value = ',', stripped: Value = ' '): st
     let end = next;
     while (start < end && strips[text.charCodeAt(start)] === 1) start++;
     while (start < end && strips[text.charCodeAt(end - 1)] === 1) end--;
-    if (start < end) parts.push(partOf(text, start, end));
+    if (start < end) parts.push(substringOf(text, start, end));
     if (parts.length > MAX_PARTS) throw new SearchError(`The result of split has more than ${MAX_PARTS} parts`);
   }
   return parts;

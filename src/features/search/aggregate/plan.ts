@@ -9,7 +9,7 @@ import type { IndexDefinition } from '../definitions/schema.ts';
 import { KEY_FIELD } from '../query/load-fields.ts';
 import type { QueryOptions } from '../query/query-options.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { Words } from '../words.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 import { parseExpression } from './expression.ts';
 import { reducerFor } from './reducers.ts';
 import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStage, type Stage } from './stages.ts';
@@ -57,7 +57,7 @@ export class AggregateRequest {
   readonly steps: Step[] = [];
 
   /** Throws SearchError if the arguments are not valid. */
-  constructor(words: Words, options: QueryOptions) {
+  constructor(words: ArgumentCursor, options: QueryOptions) {
     while (!words.isDone) {
       if (words.takes('LOAD')) this.readLoad(words);
       else if (words.takes('ADDSCORES')) this.addsScores = true;
@@ -70,12 +70,12 @@ export class AggregateRequest {
       throw new SearchError(`LIMIT exceeds maximum of ${options.maxRows}`);
   }
 
-  private readLoad(words: Words): void {
+  private readLoad(words: ArgumentCursor): void {
     if (this.steps.some(({ kind }) => kind === 'GROUPBY'))
       throw new SearchError('LOAD cannot be applied after GROUPBY');
     if (words.takes('*')) this.loadsAll = true;
     else
-      for (const list = new Words(words.list('LOAD')); !list.isDone; ) {
+      for (const list = new ArgumentCursor(words.list('LOAD')); !list.isDone; ) {
         const source = withoutAt(list.next('LOAD'));
         this.loads.set(list.takes('AS') ? list.next('AS') : source, source);
         checkCount(this.loads.size, 'LOAD');
@@ -115,7 +115,7 @@ function checkCount(count: number, what: string): void {
     throw new SearchError(`Bad arguments for ${what}: more than ${MAX_PROPERTIES} properties`);
 }
 
-function readCursor(words: Words, maxIdleMs: number): CursorOptions {
+function readCursor(words: ArgumentCursor, maxIdleMs: number): CursorOptions {
   let [count, idleMs] = [0, 0];
   for (;;) {
     if (words.takes('COUNT')) count = words.count('COUNT');
@@ -124,7 +124,7 @@ function readCursor(words: Words, maxIdleMs: number): CursorOptions {
   }
 }
 
-function readStep(words: Words): Step {
+function readStep(words: ArgumentCursor): Step {
   if (words.takes('GROUPBY')) return readGroup(words);
   if (words.takes('SORTBY')) return readSort(words);
   if (words.takes('FILTER')) return { kind: 'FILTER', text: words.next('FILTER') };
@@ -134,7 +134,7 @@ function readStep(words: Words): Step {
   return { kind: 'APPLY', text, name: words.takes('AS') ? words.next('AS') : text };
 }
 
-function readGroup(words: Words): Step {
+function readGroup(words: ArgumentCursor): Step {
   const properties = words.list('GROUPBY');
   const reductions: Reduction[] = [];
   while (words.takes('REDUCE')) {
@@ -146,9 +146,9 @@ function readGroup(words: Words): Step {
   return { kind: 'GROUPBY', words: properties, reductions };
 }
 
-function readSort(words: Words): Step {
+function readSort(words: ArgumentCursor): Step {
   const keys: SortKey[] = [];
-  for (const list = new Words(words.list('SORTBY')); !list.isDone; ) {
+  for (const list = new ArgumentCursor(words.list('SORTBY')); !list.isDone; ) {
     const name = withoutAt(list.next('SORTBY'));
     keys.push({ name, isDescending: !list.takes('ASC') && list.takes('DESC') });
   }

@@ -2,7 +2,7 @@
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
-import { BestItems } from '../../vectors/best-items.ts';
+import { TopK } from '../../vectors/top-k.ts';
 import { SearchError } from '../search-error.ts';
 import {
   asNumber,
@@ -146,7 +146,7 @@ const quantile: Maker = ([word, shareWord], { budget, property }) => {
   const [name, share] = [property(word), asNumber(shareWord) ?? -1];
   if (share < 0 || share > 1) throw new SearchError('Bad arguments for QUANTILE: the quantile must be between 0 and 1');
   return () => {
-    const numbers = new BestItems<number>(Number.POSITIVE_INFINITY, compareValues);
+    const numbers = new TopK<number>(Number.POSITIVE_INFINITY, compareValues);
     return {
       add: addingNumbers(name, budget, (n) => {
         budget.hold(ENTRY_BYTES / 2);

@@ -5,7 +5,7 @@
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
-import { BestItems } from '../../vectors/best-items.ts';
+import { TopK } from '../../vectors/top-k.ts';
 import type { LoadQuota, ReplyRange } from '../query/load-quota.ts';
 import type { Expression } from './expression.ts';
 import type { Accumulator, Reducer } from './reducers.ts';
@@ -87,13 +87,13 @@ export class SortStage implements Stage {
   /** Rows that do not fit this quota are stripped to their sort keys. */
   quota: LoadQuota | null = null;
   private readonly keys: readonly SortKey[];
-  private readonly best: BestItems<Row>;
+  private readonly best: TopK<Row>;
   private readonly budget: Budget;
 
   constructor(keys: readonly SortKey[], max: number, budget: Budget) {
     this.budget = budget;
     this.keys = keys;
-    this.best = new BestItems(max, (first, second) => {
+    this.best = new TopK(max, (first, second) => {
       for (const { name, isDescending } of keys) {
         const [a, b] = [first.values.get(name) ?? null, second.values.get(name) ?? null];
         budget.spend(typeof a === 'string' ? 16 + (a.length >> 4) : 16);

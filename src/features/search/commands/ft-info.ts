@@ -3,10 +3,10 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { CURSOR_SHARD, Cursors } from '../aggregate/cursors.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { tagSpace } from '../index/contents.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { PART, PART_F64 } from '../index/part-layout.ts';
 import { ENGLISH } from '../languages/languages.ts';
-import { currentPart, nextStep } from '../query/open-part.ts';
+import { currentPartition, nextStep } from '../query/open-part.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 
@@ -24,9 +24,9 @@ export function* ftInfo(call: SearchCall): Steps {
   const { index, reply } = call;
   const sums = { documents: 0, numbers: 0, terms: 0, postings: 0, failures: 0, vectorBytes: 0, keyBytes: 0 };
   const graphs = { linked: 0, backlog: 0 };
-  let failure: ReturnType<IndexPart['lastFailure']> = null;
+  let failure: ReturnType<IndexPartition['lastFailure']> = null;
   for (let shard = 0; shard < call.ctx.shards; shard++) {
-    const part = yield* currentPart(call, shard);
+    const part = yield* currentPartition(call, shard);
     const { dictionary, rows, table } = part.tools;
     sums.documents += part.get(PART.documents);
     sums.numbers += part.get(PART.end);
@@ -122,7 +122,7 @@ function replyField(reply: ReplyWriter, field: Field): void {
   if (field.vector !== null) {
     const { algorithm, numberType, dimensions, metric, graph } = field.vector;
     pairs.push('algorithm', algorithm, 'data_type', numberType, 'dim', dimensions, 'distance_metric', metric);
-    if (graph !== null) pairs.push('M', graph.links, 'ef_construction', graph.effort, 'ef_runtime', graph.searchEffort);
+    if (graph !== null) pairs.push('M', graph.m, 'ef_construction', graph.efConstruction, 'ef_runtime', graph.efRuntime);
   }
   const flags = [...field.flags];
   if (reply.resp === 3) reply.map(pairs.length / 2 + 1);
@@ -141,7 +141,7 @@ export function* ftTagvals(call: SearchCall): Steps {
   if (field.type !== 'TAG') throw new SearchError('Not a tag field');
   const tags = new Set<string>();
   for (let shard = 0; shard < call.ctx.shards; shard++) {
-    let part = yield* currentPart(call, shard);
+    let part = yield* currentPartition(call, shard);
     for (let first = ''; ; part = yield* nextStep(call, shard)) {
       const { dictionary } = part.tools;
       const terms = dictionary.withPrefix(part.get(PART.dictionary), tagSpace(field), '', TAGS_PER_STEP, first);

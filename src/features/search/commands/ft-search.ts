@@ -9,8 +9,8 @@ import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { Words } from '../words.ts';
-import { TextMarks } from './marked-texts.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
+import { Highlighter } from './highlighter.ts';
 
 const MISSING_OPTIONS = ['SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD', 'WITHPAYLOADS'];
 const WORK_PER_HIT = 512;
@@ -30,26 +30,26 @@ export class SearchRequest extends QueryOptions {
   isDescending = false;
   offset = 0;
   limit = 10;
-  readonly marks: TextMarks;
+  readonly highlighter: Highlighter;
 
   constructor(call: SearchCall) {
     super(call.settings);
-    this.marks = new TextMarks(call);
+    this.highlighter = new Highlighter(call);
     const maxResults = call.settings.number('search-max-search-results');
     this.limit = Math.min(this.limit, maxResults);
     const { words } = call;
-    while (!words.isDone) if (!this.take(words) && !this.marks.take(words)) this.takeOwn(words, call);
+    while (!words.isDone) if (!this.take(words) && !this.highlighter.take(words)) this.takeOwn(words, call);
     if (this.returned?.length === 0) this.hasContent = false;
     if (this.offset + this.limit > maxResults) throw new SearchError(`LIMIT exceeds maximum of ${maxResults}`);
   }
 
-  private takeOwn(words: Words, call: SearchCall): void {
+  private takeOwn(words: ArgumentCursor, call: SearchCall): void {
     if (words.takes('NOCONTENT')) this.hasContent = false;
     else if (words.takes('WITHSCORES')) this.withScores = true;
     else if (words.takes('WITHSORTKEYS')) this.withSortKeys = true;
     else if (words.takes('INKEYS')) this.inKeys = words.list('INKEYS');
     else if (words.takes('INFIELDS')) this.inFields = words.list('INFIELDS');
-    else if (words.takes('RETURN')) addReturned((this.returned ??= []), new Words(words.list('RETURN')), call);
+    else if (words.takes('RETURN')) addReturned((this.returned ??= []), new ArgumentCursor(words.list('RETURN')), call);
     else if (words.takes('LIMIT')) [this.offset, this.limit] = [words.count('LIMIT'), words.count('LIMIT')];
     else if (words.takes('FILTER')) this.takeFilter(words, 'FILTER', 2);
     else if (words.takes('GEOFILTER')) this.takeFilter(words, 'GEOFILTER', 4);
@@ -62,7 +62,7 @@ export class SearchRequest extends QueryOptions {
     } else throw MISSING_OPTIONS.includes(words.keyword) ? notSupported(words.keyword) : words.unknown();
   }
 
-  private takeFilter(words: Words, option: string, items: number): void {
+  private takeFilter(words: ArgumentCursor, option: string, items: number): void {
     this.filters.push([words.next(option), Array.from({ length: items }, () => words.next(option))]);
   }
 
@@ -82,7 +82,7 @@ export class SearchRequest extends QueryOptions {
   }
 }
 
-function addReturned(fields: LoadedField[], words: Words, call: SearchCall): void {
+function addReturned(fields: LoadedField[], words: ArgumentCursor, call: SearchCall): void {
   while (!words.isDone) {
     if (fields.length === MAX_FIELDS) throw new SearchError(`ERR RETURN can have at most ${MAX_FIELDS} fields`);
     const source = words.next('RETURN');
@@ -101,13 +101,13 @@ export function* ftSearch(call: SearchCall): Steps {
   const count = request.limit === 0 ? 0 : request.offset + request.limit;
   const contents = request.contents(call);
   const order = request.order(index, query);
-  const range = { first: request.offset, end: count, isVerbatim: !request.marks.shortensTexts };
+  const range = { first: request.offset, end: count, isVerbatim: !request.highlighter.shortensTexts };
   const best = yield* withLoadQuota(call.budget, range, (quota) =>
     bestHits(call, query, contents, order, count, quota),
   );
   const hits = best.hits.slice(request.offset);
-  if (request.marks.isUsed && request.hasContent)
-    yield* call.timedSteps(query.timeoutMs, request.marks.apply(hits, query, contents));
+  if (request.highlighter.isUsed && request.hasContent)
+    yield* call.timedSteps(query.timeoutMs, request.highlighter.apply(hits, query, contents));
   if (reply.resp === 3) {
     reply.map(5);
     reply.simple('attributes');

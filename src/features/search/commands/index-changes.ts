@@ -6,15 +6,15 @@ import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { GENERIC_EVENT } from '../../../storage/keyspace/key-events.ts';
 import { catalogOf } from '../definitions/catalog.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { typeOfKeys } from '../index/key-reader.ts';
 import { PART, PART_STATE } from '../index/part-layout.ts';
 import { indexesOf, STEP_MS } from '../index/shard-indexes.ts';
 import { checkRights } from '../index-rights.ts';
-import { currentPart, nextStep, pause } from '../query/open-part.ts';
+import { currentPartition, nextStep, pause } from '../query/open-part.ts';
 import { checkAllShards, IndexReplaced, SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
-import { Words } from '../words.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 
 const DELETED_PER_STEP = 128;
 const RECORD_BYTES = 64;
@@ -27,7 +27,7 @@ export function* takeChangedKeys(ctx: CommandContext): Steps {
     const indexes = indexesOf(ctx, shard);
     for (const { end } = indexes.keys; !indexes.keys.hasTaken(end); ) {
       yield* pause(ctx, indexes, uptimeMs);
-      indexes.follow();
+      indexes.syncWithCatalog();
       const endMs = uptimeMs() + STEP_MS;
       while (!indexes.keys.hasTaken(end)) {
         indexes.takeChangedKey(ctx.nowMs);
@@ -45,12 +45,12 @@ export function createEmpty(ctx: CommandContext, name: string, create: () => voi
   const { store } = ctx.scripting!;
   const all = ctx.spaces.map(({ shard }) => indexesOf(ctx, shard));
   for (const indexes of all) {
-    indexes.follow();
+    indexes.syncWithCatalog();
     while (indexes.keys.pending > 0) indexes.takeChangedKey(ctx.nowMs);
   }
   create();
   for (const indexes of all) {
-    indexes.follow();
+    indexes.syncWithCatalog();
     indexes.part(catalogOf(store).entries.get(name)!.id)?.set(PART.state, PART_STATE.ready);
   }
 }
@@ -66,10 +66,10 @@ export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
   if (entry === undefined) return;
   for (const use of ['read', 'write'] as const) checkRights(ctx.session!, args, entry.index, use);
   if (ctx.db !== 0) throw new SearchError('ERR DD works only in database 0');
-  const call = new SearchCall(ctx, new Words([]), entry.index, entry.id, () => server.uptimeMs());
+  const call = new SearchCall(ctx, new ArgumentCursor([]), entry.index, entry.id, () => server.uptimeMs());
   try {
     for (let shard = 0; shard < ctx.shards; shard++) {
-      let part = yield* currentPart(call, shard);
+      let part = yield* currentPartition(call, shard);
       for (let number = 0, end = part.get(PART.end); number < end; number++) {
         if (number % DELETED_PER_STEP === 0) part = yield* nextStep(call, shard);
         if (part.documentAt(number) !== 0) deleteKey(ctx, part, part.documentAt(number));
@@ -82,7 +82,7 @@ export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
   }
 }
 
-function deleteKey(ctx: CommandContext, part: IndexPart, doc: number): void {
+function deleteKey(ctx: CommandContext, part: IndexPartition, doc: number): void {
   const { ks, docs } = part.tools;
   const entry = part.entryOf(doc);
   if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(part.index)) return;

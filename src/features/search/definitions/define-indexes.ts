@@ -18,9 +18,9 @@ import { createEmpty, deleteDocuments, takeChangedKeys } from '../commands/index
 import { checkRights } from '../index-rights.ts';
 import { checkAllShards } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
-import { textsOf, Words } from '../words.ts';
+import { textsOf, ArgumentCursor } from '../argument-cursor.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
-import { ownWords } from './redis-records.ts';
+import { translateRedisRecord } from './redis-records.ts';
 import { IndexDefinition, usableDefinition } from './schema.ts';
 
 /** These limits exist because every thread keeps all definitions on its heap. */
@@ -29,7 +29,7 @@ const MAX_ALIASES = 64;
 const MAX_NAME_BYTES = 1024;
 const MAX_DEFINITION_BYTES = 128 * 1024;
 const MAX_CATALOG_BYTES = 8 * 2 ** 20;
-const NO_ROOM = 'OOM the definition of the index exceeds the memory available for definitions';
+const CATALOG_FULL = 'OOM the definition of the index exceeds the memory available for definitions';
 const UNKNOWN_INDEX = 'Unknown index name';
 
 /** Changes the catalog. Returns the command to journal, or null if nothing changed. */
@@ -39,12 +39,12 @@ type Change = (ctx: CommandContext, catalog: Catalog, texts: string[]) => readon
  * Wraps `change` in a command handler that journals its result in all shards. `worksInCluster` allows the command in
  * cluster mode: a loaded data set can contain an index, and it must be possible to drop it there.
  */
-function changing(change: Change, worksInCluster = false): DataHandler {
+function definitionHandler(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
     const catalog = catalogOf(ctx.scripting!.store);
-    const texts = ownWords(ctx, catalog, textsOf(args, ctx.budget));
+    const texts = translateRedisRecord(ctx, catalog, textsOf(args, ctx.budget));
     const record = texts === null ? null : change(ctx, catalog, texts);
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
@@ -83,7 +83,7 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
   if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
   if (words.reduce((bytes, word) => bytes + word.length + 4, 0) > MAX_DEFINITION_BYTES)
     throw new SearchError(`ERR the definition of an index can have at most ${MAX_DEFINITION_BYTES} bytes`);
-  if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES) throw new SearchError(NO_ROOM);
+  if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES) throw new SearchError(CATALOG_FULL);
 }
 
 /**
@@ -92,10 +92,10 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
  */
 function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
   if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
-    throw new SearchError(NO_ROOM);
+    throw new SearchError(CATALOG_FULL);
 }
 
-export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
+export const ftCreate = definitionHandler((ctx, catalog, [, ...rest]) => {
   if (ctx.db !== 0) throw new SearchError('Cannot create index on db != 0');
   const words = ['FT.CREATE', ...rest];
   checkSize(ctx, words[1], words);
@@ -144,12 +144,12 @@ function alterUnusable(catalog: Catalog, texts: readonly string[]): string[] | n
   return ['FT.ALTER', name, ...texts.slice(2)];
 }
 
-export const ftAlter = changing((ctx, catalog, texts) => {
+export const ftAlter = definitionHandler((ctx, catalog, texts) => {
   const record = ctx.isRecord ? alterUnusable(catalog, texts) : null;
   if (record !== null) return record;
   const { index, aliases } = existing(catalog, texts[1]);
   checkClient(ctx, { index });
-  const rest = new Words(texts, 2);
+  const rest = new ArgumentCursor(texts, 2);
   if (rest.takes('SKIPINITIALSCAN')) throw new SearchError('ERR SKIPINITIALSCAN is not supported in FT.ALTER');
   if (!rest.takes('SCHEMA') || !rest.takes('ADD')) throw new SearchError('ALTER must be followed by SCHEMA ADD');
   const words = [...index.words, ...texts.slice(4)];
@@ -180,10 +180,10 @@ export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null
   }
 }
 
-export const ftDropindex = changing((ctx, catalog, texts) => {
+export const ftDropindex = definitionHandler((ctx, catalog, texts) => {
   // Some versions of redis-py send an empty argument in place of DD.
   const hasOption = texts.length > 3 || (texts[2] ?? '') !== '';
-  if (hasOption && !deletesDocuments(ctx.args)) throw new Words(texts, texts.length - 1).unknown();
+  if (hasOption && !deletesDocuments(ctx.args)) throw new ArgumentCursor(texts, texts.length - 1).unknown();
   const name = catalog.nameOf(texts[1]);
   if (name === undefined && ctx.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
@@ -228,14 +228,14 @@ function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string
   return ['FT.ALIASUPDATE', alias, name];
 }
 
-export const ftAliasupdate = changing(setAlias);
+export const ftAliasupdate = definitionHandler(setAlias);
 
-export const ftAliasadd = changing((ctx, catalog, texts) => {
+export const ftAliasadd = definitionHandler((ctx, catalog, texts) => {
   if (!ctx.replaysRecords && catalog.ownerOf(texts[1]) !== undefined) throw new SearchError('Alias already exists');
   return setAlias(ctx, catalog, texts);
 });
 
-export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
+export const ftAliasdel = definitionHandler((ctx, catalog, [, alias]) => {
   checkClientOf(ctx, catalog, catalog.ownerOf(alias));
   if (!removeAlias(catalog, alias) && !ctx.replaysRecords) throw new SearchError('Alias does not exist');
   return ['FT.ALIASDEL', alias];

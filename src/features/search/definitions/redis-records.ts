@@ -30,7 +30,7 @@ export function redisNamesOf(command: string): string[] {
  * Translates a record from Redis into arguments for Skein's handler, or returns null if the record must be ignored. The
  * arguments of any other command are returned unchanged.
  */
-export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[]): string[] | null {
+export function translateRedisRecord(ctx: CommandContext, catalog: Catalog, words: string[]): string[] | null {
   if (!ctx.isRecord) return words;
   const name = words[0].toLowerCase();
   const recorded = Object.keys(CONDITIONAL_NAMES).find((one) => redisNamesOf(one).includes(name));

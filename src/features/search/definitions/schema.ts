@@ -2,13 +2,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
-import { heldPath, parsePath } from '../../json/path/parse-path.ts';
+import { parsePathWithBudget, parsePath } from '../../json/path/parse-path.ts';
 import { isSingular, type Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, NUMBER_TYPES, type NumberType } from '../../vectors/distances.ts';
 import type { GraphOptions } from '../../vectors/graph-layout.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { numberOf, Words } from '../words.ts';
+import { numberOf, ArgumentCursor } from '../argument-cursor.ts';
 
 export const MAX_FIELDS = 1024;
 const MAX_PREFIXES = 128;
@@ -44,8 +44,8 @@ const GRAPH_ATTRIBUTES = { M: 16, EF_CONSTRUCTION: 200, EF_RUNTIME: 10, EPSILON:
  * `epsilon` is EPSILON.
  */
 export interface HnswOptions extends GraphOptions {
-  readonly searchEffort: number;
-  readonly margin: number;
+  readonly efRuntime: number;
+  readonly epsilon: number;
 }
 
 export interface VectorOptions {
@@ -116,7 +116,7 @@ export class IndexDefinition {
   stopWords = DEFAULT_STOP_WORDS;
   language = ENGLISH;
   /** False if the index was created with NOHL, which disables HIGHLIGHT and SUMMARIZE. */
-  allowsMarks = true;
+  allowsHighlighting = true;
   /** The default document score (SCORE), by which the score of each hit is multiplied. */
   score = 1;
   /** The idle time after which a TEMPORARY index is dropped, or 0 for a permanent index. */
@@ -131,7 +131,7 @@ export class IndexDefinition {
   constructor(words: readonly string[]) {
     this.name = words[1];
     this.words = words;
-    const rest = new Words(words, 2);
+    const rest = new ArgumentCursor(words, 2);
     while (!rest.takes('SCHEMA')) this.readOption(rest);
     if (rest.isDone) throw new SearchError('Fields arguments are missing');
     while (!rest.isDone) this.readField(rest);
@@ -150,7 +150,7 @@ export class IndexDefinition {
     return this.stopWords !== DEFAULT_STOP_WORDS;
   }
 
-  private readOption(words: Words): void {
+  private readOption(words: ArgumentCursor): void {
     if (words.isDone) throw new SearchError('No schema found');
     if (MISSING_OPTIONS.includes(words.keyword)) throw notSupported(words.keyword);
     if (words.takes('ON')) this.isJson = words.choice('ON', ['HASH', 'JSON']) === 'JSON';
@@ -161,7 +161,7 @@ export class IndexDefinition {
     else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
     else if (words.takes('INDEXALL')) words.choice('INDEXALL', ['ENABLE', 'DISABLE']);
     else if (words.takes('SCORE')) this.score = words.number('SCORE');
-    else if (words.takes('NOHL')) this.allowsMarks = false;
+    else if (words.takes('NOHL')) this.allowsHighlighting = false;
     else if (!words.takes('MAXTEXTFIELDS')) throw words.unknown();
     if (!(this.score >= 0 && this.score <= 1)) throw new SearchError('Invalid score');
   }
@@ -171,7 +171,7 @@ export class IndexDefinition {
     if (prefixes.length > 0) this.prefixes = prefixes;
   }
 
-  private readField(words: Words): void {
+  private readField(words: ArgumentCursor): void {
     if (this.fields.length === MAX_FIELDS) throw new SearchError(`Schema is limited to ${MAX_FIELDS} fields`);
     const path = words.next('SCHEMA');
     const name = words.takes('AS') ? words.next('AS') : path;
@@ -208,7 +208,7 @@ const FLAGS: Readonly<Record<FieldType, readonly string[]>> = {
 };
 
 /** Consumes one option of `field`. Returns false if the next argument is not an option of this field type. */
-function readFieldOption(field: Field, words: Words): boolean {
+function readFieldOption(field: Field, words: ArgumentCursor): boolean {
   const flag = FLAGS[field.type].find((one) => words.takes(one));
   if (flag !== undefined) field.flags.add(flag);
   else if (field.type === 'TEXT' && words.takes('PHONETIC')) throw notSupported('PHONETIC');
@@ -223,9 +223,9 @@ function readFieldOption(field: Field, words: Words): boolean {
   return true;
 }
 
-function readVectorOptions(words: Words): VectorOptions {
+function readVectorOptions(words: ArgumentCursor): VectorOptions {
   const algorithm = words.choice('vector similarity algorithm', ['FLAT', 'HNSW']);
-  const attributes = new Words(words.list('vector similarity number of parameters'));
+  const attributes = new ArgumentCursor(words.list('vector similarity number of parameters'));
   let numberType: NumberType | null = null;
   let metric: Metric | null = null;
   let dimensions = -1;
@@ -250,10 +250,10 @@ function readVectorOptions(words: Words): VectorOptions {
   const whole = (name: keyof typeof GRAPH_ATTRIBUTES): number =>
     Math.min(Math.ceil(tuning[name]), 2 ** 31) || GRAPH_ATTRIBUTES[name];
   const graph = {
-    links: whole('M'),
-    effort: whole('EF_CONSTRUCTION'),
-    searchEffort: whole('EF_RUNTIME'),
-    margin: tuning.EPSILON,
+    m: whole('M'),
+    efConstruction: whole('EF_CONSTRUCTION'),
+    efRuntime: whole('EF_RUNTIME'),
+    epsilon: tuning.EPSILON,
   };
   return { algorithm, numberType, dimensions, metric, graph: algorithm === 'HNSW' ? graph : null };
 }
@@ -266,7 +266,7 @@ export function jsonPathOf(path: string, budget: Budget | null): Path {
   // As in Redis, search reads `$a` as `$.a`, while the JSON commands read it as the legacy path of a member "$a".
   const buf = Buffer.from(path.replace(/^\$(?=[^.[\s])/, '$$.'), 'latin1');
   try {
-    return budget === null ? parsePath(buf, 0, buf.length) : heldPath(budget, buf, 0, buf.length);
+    return budget === null ? parsePath(buf, 0, buf.length) : parsePathWithBudget(budget, buf, 0, buf.length);
   } catch (error) {
     throw error instanceof JsonError ? new SearchError(`Invalid JSONPath '${shown(path)}'`) : error;
   }

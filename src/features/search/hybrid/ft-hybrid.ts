@@ -3,7 +3,7 @@
  * pipeline.
  */
 import type { Budget } from '../../../engine/api/budget.ts';
-import { BestItems } from '../../vectors/best-items.ts';
+import { TopK } from '../../vectors/top-k.ts';
 import { rowMaker } from '../aggregate/ft-aggregate.ts';
 import { planStages, SCORE_PROPERTY } from '../aggregate/plan.ts';
 import { RowEncoder } from '../aggregate/row-encoder.ts';
@@ -128,7 +128,7 @@ function* merge(
       byKey.set(hit.key, merged);
       if (budget.needsPause(WORK_PER_HIT)) yield NO_LATCH;
     }
-  const heap = new BestItems<Merged>(
+  const heap = new TopK<Merged>(
     byKey.size,
     (a, b) => compareValues(b.combined, a.combined) || compareValues(a.hit.key, b.hit.key),
   );

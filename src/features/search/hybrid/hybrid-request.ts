@@ -8,7 +8,7 @@ import type { Query } from '../query/syntax.ts';
 import type { SearchCall } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { MAX_RESULTS } from '../search-settings.ts';
-import { Words } from '../words.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 
 const DEFAULT_NEAREST = 10;
 const DEFAULT_WINDOW = 20;
@@ -28,7 +28,7 @@ class HybridOptions extends QueryOptions {
   override dialect = 2;
   skipsSorting = false;
 
-  override take(words: Words): boolean {
+  override take(words: ArgumentCursor): boolean {
     if (words.keyword === 'EXPLAINSCORE') throw notSupported('EXPLAINSCORE');
     if (!words.takes('NOSORT')) return super.take(words);
     this.skipsSorting = true;
@@ -79,7 +79,7 @@ export class HybridRequest {
     this.vectorQuery = this.vectorQueryFor(field, vector);
   }
 
-  private takeName(words: Words, score: keyof HybridRequest['names']): boolean {
+  private takeName(words: ArgumentCursor, score: keyof HybridRequest['names']): boolean {
     if (!words.takes('YIELD_SCORE_AS')) return false;
     const name = words.next('YIELD_SCORE_AS');
     if (this.names[score] !== undefined) throw new SearchError('Duplicate YIELD_SCORE_AS argument');
@@ -89,12 +89,12 @@ export class HybridRequest {
     return true;
   }
 
-  private readMethod(words: Words): void {
+  private readMethod(words: ArgumentCursor): void {
     const method = ['KNN', 'RANGE'].find((one) => words.takes(one));
     if (method === undefined) return;
     const required = method === 'KNN' ? 'K' : 'RADIUS';
     let size: number | null = null;
-    for (const list = new Words(words.list(method)); !list.isDone; ) {
+    for (const list = new ArgumentCursor(words.list(method)); !list.isDone; ) {
       if (list.takes(required)) size = method === 'KNN' ? list.count('K') : finite(list, 'RADIUS', 0);
       else if (method === 'KNN' && list.takes('EF_RUNTIME')) this.hints.set('ef_runtime', list.count('EF_RUNTIME'));
       else if (method === 'RANGE' && list.takes('EPSILON')) this.hints.set('epsilon', finite(list, 'EPSILON', 0));
@@ -112,10 +112,10 @@ export class HybridRequest {
    * Consumes the FILTER clause of VSIM, if it comes next. Redis 8.4 uses `FILTER query`; later versions also accept
    * `FILTER count query [option …]`.
    */
-  private takeFilter(words: Words): boolean {
+  private takeFilter(words: ArgumentCursor): boolean {
     if (this.filter !== null || !words.takes('FILTER')) return false;
     const isCounted = /^\d+$/.test(words.keyword);
-    const list = isCounted ? new Words(words.list('FILTER')) : words;
+    const list = isCounted ? new ArgumentCursor(words.list('FILTER')) : words;
     this.filter = list.next('FILTER');
     for (;;) {
       if (list.takes('POLICY'))
@@ -126,11 +126,11 @@ export class HybridRequest {
     }
   }
 
-  private readCombination(words: Words): void {
+  private readCombination(words: ArgumentCursor): void {
     const method = words.choice('COMBINE', ['RRF', 'LINEAR']);
     let constant = DEFAULT_RANK_CONSTANT;
     let [alpha, beta]: (number | undefined)[] = [];
-    for (const list = new Words(words.list(method)); !list.isDone; ) {
+    for (const list = new ArgumentCursor(words.list(method)); !list.isDone; ) {
       if (list.takes('WINDOW')) this.window = list.count('WINDOW');
       else if (method === 'RRF' && list.takes('CONSTANT')) constant = finite(list, 'CONSTANT', 0);
       else if (method === 'LINEAR' && list.takes('ALPHA')) alpha = finite(list, 'ALPHA');
@@ -188,7 +188,7 @@ export class HybridRequest {
   }
 }
 
-function finite(words: Words, what: string, min = -Number.MAX_VALUE, max = Number.MAX_VALUE): number {
+function finite(words: ArgumentCursor, what: string, min = -Number.MAX_VALUE, max = Number.MAX_VALUE): number {
   const value = words.number(what);
   if (value < min || value > max)
     throw new SearchError(`Bad arguments for ${what}: Value is outside acceptable bounds`);

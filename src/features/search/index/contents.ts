@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
-import { numberOf } from '../words.ts';
+import { numberOf } from '../argument-cursor.ts';
 import { BadValue, type KeyReader } from './key-reader.ts';
 import { trimmed } from './tokens.ts';
 

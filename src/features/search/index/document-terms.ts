@@ -2,7 +2,7 @@
 import { type Field, lowerCase } from '../definitions/schema.ts';
 import { type FieldTexts, MISSING_SPACE, TEXT_SPACE } from './contents.ts';
 import type { Dictionary } from './dictionary.ts';
-import type { IndexPart } from './index-part.ts';
+import type { IndexPartition } from './index-part.ts';
 import { PART } from './part-layout.ts';
 import type { TermCounts } from './term-counts.ts';
 import { eachTag, eachWordRange } from './tokens.ts';
@@ -18,11 +18,11 @@ export class DocumentTerms {
   isComplete = true;
   private readonly dictionary: Dictionary;
   private readonly root: number;
-  private readonly part: IndexPart;
+  private readonly part: IndexPartition;
   private readonly rule: number;
 
   /** Clears `counts`. `rule` is the memory rule of the document's key, or -1 for none. */
-  constructor(part: IndexPart, rule: number, counts: TermCounts) {
+  constructor(part: IndexPartition, rule: number, counts: TermCounts) {
     this.part = part;
     this.rule = rule;
     this.dictionary = part.tools.dictionary;
@@ -35,7 +35,7 @@ export class DocumentTerms {
    * Tokenizes the texts, yielding about every `stepBytes` bytes. Before releasing the latch, the caller must add the
    * document to the postings of each term that the step added to `counts`, or call `dropUnused`.
    */
-  *split(all: readonly FieldTexts[], stepBytes: number): Generator<void, void, void> {
+  *tokenize(all: readonly FieldTexts[], stepBytes: number): Generator<void, void, void> {
     let left = stepBytes;
     for (const { space, field, texts } of all)
       for (const original of texts) {

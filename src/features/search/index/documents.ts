@@ -11,7 +11,7 @@
  * FAILED and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import type { NotedKey } from '../../../storage/keyspace/key-index.ts';
+import type { QueuedKey } from '../../../storage/keyspace/key-index.ts';
 import { Blocks } from './blocks.ts';
 import { textOfBytes } from './key-reader.ts';
 import type { TermCounts } from './term-counts.ts';
@@ -23,7 +23,7 @@ export const FAILED = -1;
 const FIELD_BITS_AT = 24;
 const VECTOR_WORDS = 3;
 
-export type Key = NotedKey;
+export type Key = QueuedKey;
 
 /** The contents of a new document block. `number` is the doc id. */
 export interface DocumentParts {

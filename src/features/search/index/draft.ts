@@ -11,7 +11,7 @@
  * Invariant 1: the document is in the postings of exactly the terms that are in its block or in this list. The
  * list contains no duplicates.
  */
-import type { IndexPart } from './index-part.ts';
+import type { IndexPartition } from './index-part.ts';
 import { PART } from './part-layout.ts';
 
 const DRAFT = { number: 0, phase: 1, count: 2, terms: 3 } as const;
@@ -23,9 +23,9 @@ export const PHASE = { closed: 0, splitting: 1, cleaning: 2, removing: 3 } as co
 
 /** A stateless view of a partition's draft. The caller must hold the shard's latch. */
 export class Draft {
-  private readonly part: IndexPart;
+  private readonly part: IndexPartition;
 
-  constructor(part: IndexPart) {
+  constructor(part: IndexPartition) {
     this.part = part;
   }
 
@@ -72,14 +72,14 @@ export class Draft {
     const { postings } = dictionary;
     const set = dictionary.postingsOf(term);
     if (postings.has(set, this.number)) return true;
-    if (!this.makeRoom(1) || !arena.reserve(postings.growthBytes(set, this.part.get(PART.end)))) return false;
+    if (!this.ensureCapacity(1) || !arena.reserve(postings.growthBytes(set, this.part.get(PART.end)))) return false;
     dictionary.setPostings(term, postings.add(set, this.number));
     this.append(term);
     return true;
   }
 
   /** Ensures that the term list has capacity for `more` additional terms. Returns false if memory is exhausted. */
-  makeRoom(more: number): boolean {
+  ensureCapacity(more: number): boolean {
     const { tools } = this.part;
     const words = DRAFT.terms + this.count + more;
     if (words <= tools.capacity(this.block)) return true;

@@ -18,7 +18,7 @@ import { isAllocationFailure } from '../../../env/thrown.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { NUMBER_BYTES, writeVector } from '../../vectors/distances.ts';
-import { MAX_LINKS } from '../../vectors/graph-layout.ts';
+import { MAX_M } from '../../vectors/graph-layout.ts';
 import { VectorRows } from '../../vectors/vector-rows.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { Blocks } from './blocks.ts';
@@ -34,9 +34,9 @@ import { TermCounts } from './term-counts.ts';
 /** The document table (`slots`) is a single block, which limits a partition to 8 million documents. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
 /** The contents of a key that failed to index. It keeps a doc id, as a field's expiry may make it indexable. */
-const UNFIT: Indexed = { texts: [], textBytes: 0, numbers: [], vectors: new Map(), digest: Number.NaN };
+const UNINDEXABLE: Indexed = { texts: [], textBytes: 0, numbers: [], vectors: new Map(), digest: Number.NaN };
 /** Empty contents that reserve a draft's doc id before its first version, or after its key is deleted. */
-const PLACEHOLDER: Indexed = { ...UNFIT };
+const PLACEHOLDER: Indexed = { ...UNINDEXABLE };
 const GONE: Version = { contents: PLACEHOLDER, expiry: Number.POSITIVE_INFINITY };
 /**
  * A document is indexed incrementally, as a draft, if its text or the term count of its old version exceeds these
@@ -63,7 +63,7 @@ interface Version {
 const sharedCounts = new TermCounts();
 
 /** A thread's accessors for the index data structures of one shard, shared by all its partitions. */
-export class PartTools extends Blocks {
+export class PartitionTools extends Blocks {
   readonly ks: Keyspace;
   readonly docs: Documents;
   readonly dictionary: Dictionary;
@@ -107,7 +107,7 @@ export class PartTools extends Blocks {
    * Returns true if the memory limits allow the indexes to grow for a key of this memory rule, possibly after pending
    * evictions.
    */
-  hasRoom(rule: number): boolean {
+  canGrow(rule: number): boolean {
     const room = this.budget.roomFor(rule);
     if (room === 'soon') this.crowdedRule = rule;
     return room !== 'none';
@@ -128,7 +128,7 @@ export class PartTools extends Blocks {
   /** Allocates an empty partition and returns its block, or 0 if memory is exhausted. */
   createPart(index: IndexDefinition, id: number, serial: number): number {
     const bytes = (PART.fields + 2 * index.fields.length) * 4;
-    if (!this.hasRoom(-1) || !this.arena.reserve(bytes + 4096)) {
+    if (!this.canGrow(-1) || !this.arena.reserve(bytes + 4096)) {
       this.stopped.add(index.name);
       return 0;
     }
@@ -168,14 +168,14 @@ export class PartTools extends Blocks {
  * One thread's view of a partition. It must not be used after the partition is dropped; compare `serial` to detect
  * that.
  */
-export class IndexPart {
-  readonly tools: PartTools;
+export class IndexPartition {
+  readonly tools: PartitionTools;
   readonly block: number;
   readonly serial: number;
   readonly index: IndexDefinition;
   readonly draft = new Draft(this);
 
-  constructor(tools: PartTools, block: number, index: IndexDefinition) {
+  constructor(tools: PartitionTools, block: number, index: IndexDefinition) {
     this.tools = tools;
     this.block = block;
     this.serial = tools.word(block, PART.serial);
@@ -208,7 +208,7 @@ export class IndexPart {
     const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
     const entry = doc !== 0 && docs.lengthOf(doc) === FAILED ? this.entryOf(doc) : 0;
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return null;
-    const contents = this.tools.budget.apart(
+    const contents = this.tools.budget.runWithOwnBudget(
       (budget) => this.read(new KeyReader(ks, entry, nowMs, budget)) ?? ERR.NO_BUFFER,
     );
     return typeof contents === 'string' ? { key: docs.keyText(doc), error: contents } : null;
@@ -295,7 +295,7 @@ export class IndexPart {
     for (const [field, vector] of contents.vectors) contents.vectors.set(field, vector.slice());
     const terms = new DocumentTerms(this, this.tools.ruleOf(key), new TermCounts());
     const { counts } = terms;
-    const steps = terms.split(contents.texts, DRAFT_STEP.textBytes);
+    const steps = terms.tokenize(contents.texts, DRAFT_STEP.textBytes);
     for (let added = 0, isDone = false; !isDone; ) {
       yield;
       isDone = steps.next().done === true;
@@ -307,7 +307,7 @@ export class IndexPart {
     yield;
     counts.sort();
     yield;
-    if (!draft.makeRoom(docs.termCount(old)) || !this.reserve(key, old, contents, counts.size, 0))
+    if (!draft.ensureCapacity(docs.termCount(old)) || !this.reserve(key, old, contents, counts.size, 0))
       return this.giveUp(key);
     draft.endSplitting(old, version === GONE ? PHASE.removing : PHASE.cleaning);
     this.install(key, old, version, counts, terms.words);
@@ -355,13 +355,13 @@ export class IndexPart {
     const { ks } = this.tools;
     const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return GONE;
-    return this.tools.budget.apart((budget) => {
+    return this.tools.budget.runWithOwnBudget((budget) => {
       const reader = new KeyReader(ks, entry, nowMs, budget);
       const expiry = reader.nextExpiry();
       if (expiry === 0) return GONE;
       const contents = this.read(reader);
       if (contents === null) return null;
-      if (typeof contents === 'string') return { contents: UNFIT, expiry };
+      if (typeof contents === 'string') return { contents: UNINDEXABLE, expiry };
       contents.addDigest(key.hash);
       // Charge the budget in advance for the tokenization that follows. The charge is capped, because a long text is
       // tokenized in its own steps, or at least ends the current step.
@@ -414,7 +414,7 @@ export class IndexPart {
     }
     const terms = new DocumentTerms(this, this.tools.ruleOf(key), sharedCounts);
     const { counts } = terms;
-    terms.split(contents.texts, Number.POSITIVE_INFINITY).next();
+    terms.tokenize(contents.texts, Number.POSITIVE_INFINITY).next();
     let postingsBytes = 0;
     for (let i = 0, end = this.get(PART.end) + 1; i < counts.size; i++)
       postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(counts.terms[i]), end);
@@ -435,7 +435,7 @@ export class IndexPart {
     const { tools } = this;
     const { docs } = tools;
     const grows = old === 0 || terms > docs.termCount(old) || contents.numbers.length > 2 * docs.numberCount(old);
-    if (grows && !tools.hasRoom(tools.ruleOf(key))) return false;
+    if (grows && !tools.canGrow(tools.ruleOf(key))) return false;
     return tools.arena.reserve(...this.growthBytes(key, contents, terms, postingsBytes));
   }
 
@@ -445,7 +445,7 @@ export class IndexPart {
    */
   addTerm(space: number, text: string, rule: number): number {
     const { tools } = this;
-    if (!tools.hasRoom(rule)) return 0;
+    if (!tools.canGrow(rule)) return 0;
     const term = tools.dictionary.add(this.get(PART.dictionary), space, text, rule, this.index.language);
     if (term !== 0) this.chargeTerm(term, 1);
     return term;
@@ -480,7 +480,7 @@ export class IndexPart {
       if (field.vector === null) continue;
       const copy = docs.vectorOf(doc, field.number);
       bytes += SHARED_BYTES.vector + field.vector.dimensions + (copy && arena.blockBytes(copy));
-      bytes += SHARED_BYTES.link * Math.min(field.vector.graph?.links ?? 0, MAX_LINKS);
+      bytes += SHARED_BYTES.link * Math.min(field.vector.graph?.m ?? 0, MAX_M);
     }
     this.charge(rule, sign * bytes);
   }
@@ -500,8 +500,8 @@ export class IndexPart {
     words: number,
   ): void {
     const { docs, table } = this.tools;
-    const length = contents === UNFIT || contents === PLACEHOLDER ? FAILED : words;
-    const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
+    const length = contents === UNINDEXABLE || contents === PLACEHOLDER ? FAILED : words;
+    const number = old === 0 ? this.allocateDocId() : docs.numberOf(old);
     const vectors = this.putVectors(number, contents);
     const { numbers } = contents;
     const doc = docs.create(key, { number, length, expiry, numbers, terms, fields: this.index.fields.length, vectors });
@@ -514,7 +514,7 @@ export class IndexPart {
     }
     this.link(doc);
     this.tools.setWord(this.get(PART.slots), 2 * number, doc);
-    if (contents === UNFIT) this.set(PART.lastFailed, number + 1);
+    if (contents === UNINDEXABLE) this.set(PART.lastFailed, number + 1);
   }
 
   /** Returns upper bounds on what `put` allocates: the total bytes, and the size of the largest block. */
@@ -531,7 +531,7 @@ export class IndexPart {
     let largest = Math.max(slotsBytes, ownBytes, end, 2 ** 20);
     for (const [field, { length }] of vectors) {
       const { dimensions, graph } = this.index.fields[field].vector!;
-      const rowsBytes = this.tools.rows.growthBytes(this.rowsOf(field), dimensions, graph?.links ?? 0, end);
+      const rowsBytes = this.tools.rows.growthBytes(this.rowsOf(field), dimensions, graph?.m ?? 0, end);
       bytes += VectorRows.createBytes(dimensions) + rowsBytes + length * 8;
       largest = Math.max(largest, length * 8, rowsBytes);
     }
@@ -550,7 +550,7 @@ export class IndexPart {
     return bytes;
   }
 
-  private takeNumber(): number {
+  private allocateDocId(): number {
     const { tools } = this;
     const free = this.get(PART.firstFree) - 1;
     if (free >= 0) {

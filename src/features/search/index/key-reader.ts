@@ -1,6 +1,6 @@
 /** Reads the fields of one hash or JSON document. The caller must hold the shard's latch. All strings are latin1. */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';

@@ -17,7 +17,7 @@ import { type Catalog, catalogOf } from '../definitions/catalog.ts';
 import { Blocks } from './blocks.ts';
 import type { Key } from './documents.ts';
 import { PHASE } from './draft.ts';
-import { IndexPart, PartTools } from './index-part.ts';
+import { IndexPartition, PartitionTools } from './index-part.ts';
 import { typeOfKeys } from './key-reader.ts';
 import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 
@@ -33,7 +33,7 @@ const WORK_PER_PART = 2048;
 /** Ordinary writes leave up to this many keys in the queue. */
 const MAX_SMALL_LAG = 256;
 
-const isBuilding = (part: IndexPart): boolean => part.get(PART.state) === PART_STATE.building;
+const isBuilding = (part: IndexPartition): boolean => part.get(PART.state) === PART_STATE.building;
 
 /** Returns true while the indexes of a shard are being built, or lag far behind its keys. The latch may be shared. */
 export function isFilling({ index }: Keyspace): boolean {
@@ -55,13 +55,13 @@ export function indexesOf(ctx: CommandContext, shard: number): ShardIndexes {
 export class ShardIndexes {
   readonly shard: number;
   readonly keys: KeyIndex;
-  readonly tools: PartTools;
+  readonly tools: PartitionTools;
   private readonly ks: Keyspace;
   private readonly store: ScriptStore;
   /** The partitions by index id, as of the last `syncWithCatalog`. */
-  private parts = new Map<number, IndexPart>();
+  private parts = new Map<number, IndexPartition>();
   /** This thread's in-progress tokenization of the draft with the serial number `serial`, or null. */
-  private splitting: { part: IndexPart; serial: number; steps: Generator<void, void, void> } | null = null;
+  private splitting: { part: IndexPartition; serial: number; steps: Generator<void, void, void> } | null = null;
   /** The shard state for which `parts` was built, used to detect that it is stale. */
   private knownResets = -1;
   private knownSerial = -1;
@@ -74,7 +74,7 @@ export class ShardIndexes {
     this.ks = ks;
     this.store = ctx.scripting!.store;
     this.keys = ks.index!;
-    this.tools = new PartTools(ctx, ks);
+    this.tools = new PartitionTools(ctx, ks);
     this.keys.dropKey = (buf) =>
       this.dropKey({ hash: ks.hasher.hash(buf, 0, buf.length), buf, start: 0, end: buf.length });
   }
@@ -83,7 +83,7 @@ export class ShardIndexes {
    * Returns the partition of an index, or undefined if the index was dropped or its partition could not be allocated.
    * Call `syncWithCatalog` first.
    */
-  part(id: number): IndexPart | undefined {
+  part(id: number): IndexPartition | undefined {
     return this.parts.get(id);
   }
 
@@ -91,7 +91,7 @@ export class ShardIndexes {
    * Creates partitions for new indexes and drops the partitions of removed indexes. After a reset of the KeyIndex, all
    * partitions are recreated empty.
    */
-  follow(): void {
+  syncWithCatalog(): void {
     const { keys, tools } = this;
     const catalog = (this.catalog = catalogOf(this.store));
     keys.hasReadKeys = true;
@@ -99,7 +99,7 @@ export class ShardIndexes {
       keys.root !== 0 &&
       keys.isFollowing &&
       tools.double(keys.root, SIGNATURE) === catalog.signature &&
-      (tools.word(keys.root, ROOT.lacksParts) === 0 || !tools.hasRoom(-1));
+      (tools.word(keys.root, ROOT.lacksParts) === 0 || !tools.canGrow(-1));
     if (!isInLine) this.changeParts(catalog);
     const serial = keys.root === 0 ? 0 : tools.word(keys.root, ROOT.serial);
     if (
@@ -116,7 +116,7 @@ export class ShardIndexes {
     const blocks = this.blocksById();
     this.parts = new Map();
     for (const { id, index } of catalog.entries.values())
-      if (blocks.has(id)) this.parts.set(id, new IndexPart(tools, blocks.get(id)!, index));
+      if (blocks.has(id)) this.parts.set(id, new IndexPartition(tools, blocks.get(id)!, index));
   }
 
   private blocksById(): Map<number, number> {
@@ -200,8 +200,8 @@ export class ShardIndexes {
   }
 
   /** Returns the partitions of the indexes whose prefixes match the key. */
-  private partsOf({ buf, start, end }: Key): IndexPart[] {
-    const parts: IndexPart[] = [];
+  private partsOf({ buf, start, end }: Key): IndexPartition[] {
+    const parts: IndexPartition[] = [];
     for (const { id } of this.catalog.prefixes.ownersOf(buf, start, end)) {
       const part = this.parts.get(id);
       if (part !== undefined) parts.push(part);
@@ -210,7 +210,7 @@ export class ShardIndexes {
   }
 
   /** Reindexes a key in one partition. Returns true if that opened a draft. */
-  private reindex(part: IndexPart, key: Key, nowMs: number): boolean {
+  private reindex(part: IndexPartition, key: Key, nowMs: number): boolean {
     part.reindex(key, nowMs);
     if (part.draft.phase === PHASE.closed) return false;
     this.tools.setDouble(this.keys.root, DRAFT_ID, part.getDouble(PART_F64.id));
@@ -235,7 +235,7 @@ export class ShardIndexes {
   }
 
   /** Restarts the build of an incomplete partition, which scans the keyspace for the keys that it is missing. */
-  buildAgain(part: IndexPart): void {
+  buildAgain(part: IndexPartition): void {
     part.set(PART.state, PART_STATE.building);
     part.set(PART.cursor, 0);
     this.tools.setWord(this.keys.root, ROOT.mayBuild, 1);
@@ -245,7 +245,7 @@ export class ShardIndexes {
    * Continues the keyspace scan that builds `parts`, until `isLate` returns true. The partitions must have the same
    * scan cursor, because they share one scan.
    */
-  buildSome(parts: readonly IndexPart[], nowMs: number, isLate: () => boolean): void {
+  buildSome(parts: readonly IndexPartition[], nowMs: number, isLate: () => boolean): void {
     if (this.continueDraft(nowMs)) return;
     const group = new Set(parts);
     let cursor = parts[0].get(PART.cursor) >>> 0;
@@ -268,7 +268,7 @@ export class ShardIndexes {
   }
 
   /** Adds a key to the parts of `group` that lack it. Returns true if the step must end. */
-  private buildKey(entry: number, group: ReadonlySet<IndexPart>, nowMs: number, isLate: () => boolean): boolean {
+  private buildKey(entry: number, group: ReadonlySet<IndexPartition>, nowMs: number, isLate: () => boolean): boolean {
     const { ks } = this;
     const type = ks.typeOf(entry);
     if (!this.keys.followsType(type)) return false;
@@ -293,7 +293,7 @@ export class ShardIndexes {
     const { keys, tools } = this;
     const beganMs = uptimeMs();
     const isLate = (): boolean => this.mustPause() || uptimeMs() >= beganMs + STEP_MS;
-    this.follow();
+    this.syncWithCatalog();
     const building = this.nextToBuild(beganMs);
     do {
       if (this.freeSome()) continue;
@@ -316,10 +316,10 @@ export class ShardIndexes {
    * Returns a group of partitions that are being built and share a scan cursor. Also initializes the last-use time of
    * new partitions to `uptimeMs`.
    */
-  private nextToBuild(uptimeMs: number): IndexPart[] {
+  private nextToBuild(uptimeMs: number): IndexPartition[] {
     const { keys, tools } = this;
     if (keys.root === 0 || tools.word(keys.root, ROOT.mayBuild) === 0) return [];
-    const building: IndexPart[] = [];
+    const building: IndexPartition[] = [];
     for (const part of this.parts.values()) {
       if (part.getDouble(PART_F64.lastUseMs) === 0) this.recordUse(part, uptimeMs);
       if (isBuilding(part) && part.get(PART.cursor) === (building[0] ?? part).get(PART.cursor)) building.push(part);
@@ -328,7 +328,7 @@ export class ShardIndexes {
     return building;
   }
 
-  recordUse(part: IndexPart, uptimeMs: number): void {
+  recordUse(part: IndexPartition, uptimeMs: number): void {
     this.tools.setDouble(part.block, PART_F64.lastUseMs, uptimeMs);
   }
 
@@ -337,12 +337,12 @@ export class ShardIndexes {
    * partition. Returns Infinity if neither has happened.
    */
   lastUseMs(id: number): number {
-    this.follow();
+    this.syncWithCatalog();
     return this.part(id)?.getDouble(PART_F64.lastUseMs) || Number.POSITIVE_INFINITY;
   }
 
   private dropKey(key: Key): void {
-    this.follow();
+    this.syncWithCatalog();
     for (const part of this.partsOf(key)) part.remove(part.find(key));
   }
 

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { stem as englishStem } from 'porter2';
 import { notSupported } from '../search-error.ts';
-import type { Words } from '../words.ts';
+import type { ArgumentCursor } from '../argument-cursor.ts';
 import { loadStemmer } from './load-stemmer.ts';
 
 /**
@@ -62,7 +62,7 @@ const loaded = new Map([[ENGLISH.name, ENGLISH]]);
  * Consumes a language name and returns that language, loading its stemmer on first use. Throws SearchError if the
  * language is not supported.
  */
-export function takeLanguage(words: Words): Language {
+export function takeLanguage(words: ArgumentCursor): Language {
   const name = words.next('LANGUAGE').slice(0, 100).toLowerCase();
   const known = loaded.get(name);
   if (known !== undefined) return known;

@@ -3,13 +3,13 @@
  * a document's block whether it matches; `collect` only supplies candidates to test.
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { distance, NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import type { Field } from '../definitions/schema.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { bytesOfText, isBadValue, KeyReader, typeOfKeys } from '../index/key-reader.ts';
 import { PART } from '../index/part-layout.ts';
 import { eachWord } from '../index/tokens.ts';
@@ -68,13 +68,13 @@ const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, c
 export class Binder {
   /** The matcher of each word and pattern node, for the scorers. */
   readonly bound = new Map<Node, TermMatcher>();
-  private readonly part: IndexPart;
+  private readonly part: IndexPartition;
   private readonly nowMs: number;
   private readonly budget: Budget;
   /** A cache of the tokenized fields of the document most recently tested for a phrase. */
   private split = { doc: 0, byField: new Map<Field, string[]>() };
 
-  constructor(part: IndexPart, nowMs: number, budget: Budget) {
+  constructor(part: IndexPartition, nowMs: number, budget: Budget) {
     this.budget = budget;
     this.part = part;
     this.nowMs = nowMs;

@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { catalogOf } from '../definitions/catalog.ts';
 import { PHASE } from '../index/draft.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { PART, PART_STATE } from '../index/part-layout.ts';
 import { indexesOf, type ShardIndexes, STEP_MS } from '../index/shard-indexes.ts';
 import { IndexReplaced, type SearchCall, type Steps } from '../search-call.ts';
@@ -21,9 +21,9 @@ function indexesIn({ ctx }: SearchCall, shard: number): ShardIndexes {
  * Returns the call's partition in a shard whose latch is held. Throws IndexReplaced if it is not the partition that the
  * call's earlier steps used, and SearchError if it could not be allocated.
  */
-function partOf(call: SearchCall, shard: number): IndexPart {
+function partitionOf(call: SearchCall, shard: number): IndexPartition {
   const indexes = indexesIn(call, shard);
-  indexes.follow();
+  indexes.syncWithCatalog();
   const part = indexes.part(call.id);
   if (part === undefined) {
     const isDefined = catalogOf(call.ctx.scripting!.store).entries.get(call.index.name)?.id === call.id;
@@ -39,12 +39,12 @@ function partOf(call: SearchCall, shard: number): IndexPart {
  * Acquires the shard's latch and returns the partition once it reflects all earlier writes: the build is complete, the
  * keys queued so far are indexed, and expired data is removed. The latch stays held until the caller's next `yield`.
  */
-export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> {
+export function* currentPartition(call: SearchCall, shard: number): Steps<IndexPartition> {
   yield shard;
   const indexes = indexesIn(call, shard);
   const { keys } = indexes;
   const { end } = keys;
-  let part = partOf(call, shard);
+  let part = partitionOf(call, shard);
   indexes.recordUse(part, call.uptimeMs());
   // Retry the build of an incomplete partition, because memory may have become available.
   if (part.get(PART.state) === PART_STATE.incomplete) indexes.buildAgain(part);
@@ -52,7 +52,7 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   const isLate = (): boolean => indexes.mustPause() || call.uptimeMs() >= endMs;
   let awaitedDraft: number | undefined;
   // Wait only for the first open draft seen. A later draft belongs to a write that arrived after this call.
-  const awaitsDraft = ({ draft }: IndexPart): boolean =>
+  const awaitsDraft = ({ draft }: IndexPartition): boolean =>
     draft.phase !== PHASE.closed && draft.serial === (awaitedDraft ??= draft.serial);
   for (;;) {
     const { nowMs } = call.ctx;
@@ -64,7 +64,7 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
     else return part;
     if (!isLate()) continue;
     yield* pause(call.ctx, indexes, call.uptimeMs);
-    part = partOf(call, shard);
+    part = partitionOf(call, shard);
     endMs = call.uptimeMs() + STEP_MS;
   }
 }
@@ -84,9 +84,9 @@ export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () 
 }
 
 /** Like `currentPartition`, for a later step of the same call. Does not wait for newer writes to be indexed. */
-export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
+export function* nextStep(call: SearchCall, shard: number): Steps<IndexPartition> {
   yield shard;
-  const part = partOf(call, shard);
+  const part = partitionOf(call, shard);
   checkComplete(part);
   return part;
 }
@@ -94,6 +94,6 @@ export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
 /**
  * Throws SearchError if the partition has dropped a document for lack of memory since `currentPartition` returned it.
  */
-export function checkComplete(part: IndexPart): void {
+export function checkComplete(part: IndexPartition): void {
   if (part.get(PART.state) !== PART_STATE.ready) throw new SearchError(NO_MEMORY);
 }

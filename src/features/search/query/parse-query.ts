@@ -53,7 +53,7 @@ class QueryParser {
   private readonly in: QueryText;
   private readonly index: IndexDefinition;
   private readonly options: QueryOptions;
-  private readonly isOld: boolean;
+  private readonly isDialect1: boolean;
   private readonly vectors: VectorQuery[] = [];
   private nodes = 0;
   private tags = 0;
@@ -66,7 +66,7 @@ class QueryParser {
     this.in = new QueryText(text, options.params);
     this.index = index;
     this.options = options;
-    this.isOld = options.dialect === 1;
+    this.isDialect1 = options.dialect === 1;
   }
 
   whole(): Query {
@@ -95,12 +95,12 @@ class QueryParser {
   }
 
   private peek(): string {
-    this.in.skipSeparators(!this.isOld);
+    this.in.skipSeparators(!this.isDialect1);
     return this.in.char;
   }
 
   private expression(scope: Scope): Node | null {
-    if (this.isOld) return this.sequence(() => this.union(() => this.operand(scope)));
+    if (this.isDialect1) return this.sequence(() => this.union(() => this.operand(scope)));
     return this.union(() => this.sequence(() => this.operand(scope)));
   }
 
@@ -122,7 +122,7 @@ class QueryParser {
   /** Parses the operand of `-`, `~` or `@field:`. */
   private argument(scope: Scope): Node | null {
     const isAtText = (): boolean => this.peek() === '"' || this.in.isAtWord || this.in.isAtNumber;
-    if (!this.isOld || !isAtText()) return this.operand(scope);
+    if (!this.isDialect1 || !isAtText()) return this.operand(scope);
     return this.sequence(() => this.union(() => this.operand(scope)), isAtText);
   }
 
@@ -164,7 +164,7 @@ class QueryParser {
     if (text.takesAtOnce('@')) return this.fieldQuery(scope);
     if (char === '%') return this.fuzzy(scope);
     if (text.takesAtOnce('ismissing(')) return this.missing();
-    if (text.isAtWildcard(this.isOld ? 'oldWord' : 'word'))
+    if (text.isAtWildcard(this.isDialect1 ? 'oldWord' : 'word'))
       return this.pattern(TEXT_SPACE, scope, wildcardPattern(lowerCase(this.wildcard())));
     return this.term(scope);
   }
@@ -173,15 +173,15 @@ class QueryParser {
   private term(scope: Scope): Node | null {
     const text = this.in;
     const isOpenBefore = text.takesAtOnce('*');
-    const isQuoted = text.char === '"' || (text.char === "'" && !this.isOld);
+    const isQuoted = text.char === '"' || (text.char === "'" && !this.isDialect1);
     if (isOpenBefore && !isQuoted && !text.isAtWord && text.char !== '$') {
       if (this.modifiers > 0) throw text.error('* cannot be limited to a field');
       return { kind: 'all' };
     }
     const raw = isQuoted ? this.quoted() : (text.number() ?? text.wordOrParam());
-    const isOpenBehind = text.takesAtOnce('*');
-    if (isOpenBefore || isOpenBehind)
-      return this.affix(TEXT_SPACE, scope, lowerCase(isQuoted ? unescaped(raw) : raw), isOpenBefore, isOpenBehind);
+    const isOpenAfter = text.takesAtOnce('*');
+    if (isOpenBefore || isOpenAfter)
+      return this.affix(TEXT_SPACE, scope, lowerCase(isQuoted ? unescaped(raw) : raw), isOpenBefore, isOpenAfter);
     if (raw === '') return this.emptyWord(scope);
     return isQuoted ? this.phrase(raw, scope) : this.word(lowerCase(raw), scope, !this.options.isVerbatim);
   }
@@ -201,7 +201,7 @@ class QueryParser {
   /** Reads `w'pattern'`, perhaps in double quotes, and returns the pattern. */
   private wildcard(): string {
     const text = this.in;
-    if (this.isOld) throw text.error("w'pattern' needs DIALECT 2");
+    if (this.isDialect1) throw text.error("w'pattern' needs DIALECT 2");
     const hasQuotes = text.takesAtOnce('"');
     text.expect('w');
     const inside = this.quoted();
@@ -211,10 +211,10 @@ class QueryParser {
     return pattern;
   }
 
-  private affix(space: number, scope: Scope, part: string, isOpenBefore: boolean, isOpenBehind: boolean): Node {
+  private affix(space: number, scope: Scope, part: string, isOpenBefore: boolean, isOpenAfter: boolean): Node {
     return part.length < this.options.minAffixBytes
       ? NONE
-      : this.pattern(space, scope, affixPattern(part, isOpenBefore, isOpenBehind));
+      : this.pattern(space, scope, affixPattern(part, isOpenBefore, isOpenAfter));
   }
 
   private pattern(space: number, scope: Scope, pattern: WordPattern): Node {
@@ -268,9 +268,9 @@ class QueryParser {
    * has no such field of this type.
    */
   private fieldOfType(name: string, type: FieldType): Field | null {
-    const field = this.isOld ? this.index.field(name) : this.knownField(name);
+    const field = this.isDialect1 ? this.index.field(name) : this.knownField(name);
     if (field?.type === type) return field.flags.has('NOINDEX') ? null : field;
-    if (this.isOld) return null;
+    if (this.isDialect1) return null;
     throw this.in.error(`expected ${shown(name)} to be a ${type} field`);
   }
 
@@ -281,14 +281,14 @@ class QueryParser {
       this.in.takesAtOnce('@');
       names.push(this.fieldName());
     }
-    const comparison = this.isOld ? undefined : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
+    const comparison = this.isDialect1 ? undefined : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
     if (comparison !== undefined && names.length === 1) return this.comparison(names[0], comparison);
     this.in.expect(':');
     if (names.length === 1 && this.in.takes('{')) return this.tagList(this.fieldOfType(names[0], 'TAG'));
     if (names.length === 1 && this.in.takes('({')) return this.tagLists(this.fieldOfType(names[0], 'TAG'));
     if (names.length === 1 && this.in.takes('[')) return this.brackets(names[0]);
     const numbers = names.map((name) => this.fieldOfType(name, 'TEXT')?.number ?? -1);
-    const isNarrowed = outer !== null && (!this.isOld || this.options.inFields !== null);
+    const isNarrowed = outer !== null && (!this.isDialect1 || this.options.inFields !== null);
     this.modifiers++;
     const node = this.argument(new Set(isNarrowed ? numbers.filter((number) => outer.has(number)) : numbers));
     this.modifiers--;
@@ -329,24 +329,24 @@ class QueryParser {
           patterns.push(this.pattern(tagSpace(field), null, wildcardPattern(normalTag(field, pattern))));
         continue;
       }
-      const { tag, isOpenBefore, isOpenBehind } = this.tag();
+      const { tag, isOpenBefore, isOpenAfter } = this.tag();
       if (field === null) continue;
       if (tag === '') checkIndexesEmpty([field]);
-      if (!isOpenBefore && !isOpenBehind) texts.push(normalTag(field, tag));
+      if (!isOpenBefore && !isOpenAfter) texts.push(normalTag(field, tag));
       else {
         this.countNode();
-        patterns.push(this.affix(tagSpace(field), null, normalTag(field, tag), isOpenBefore, isOpenBehind));
+        patterns.push(this.affix(tagSpace(field), null, normalTag(field, tag), isOpenBefore, isOpenAfter));
       }
     } while (this.in.takes('|'));
     this.in.expect('}');
     return field === null ? NONE : joined('or', [{ kind: 'terms', space: tagSpace(field), texts }, ...patterns])!;
   }
 
-  private tag(): { tag: string; isOpenBefore: boolean; isOpenBehind: boolean } {
+  private tag(): { tag: string; isOpenBefore: boolean; isOpenAfter: boolean } {
     const text = this.in;
     const isOpenBefore = text.takes('*');
-    const isQuoted = text.char === '"' || (text.char === "'" && !this.isOld);
-    if (isQuoted) return { tag: unescaped(this.quoted()), isOpenBefore, isOpenBehind: text.takes('*') };
+    const isQuoted = text.char === '"' || (text.char === "'" && !this.isDialect1);
+    if (isQuoted) return { tag: unescaped(this.quoted()), isOpenBefore, isOpenAfter: text.takes('*') };
     return { ...this.unquotedTag(text.until('|}')), isOpenBefore };
   }
 
@@ -354,20 +354,20 @@ class QueryParser {
    * Resolves the escapes and parameters of an unquoted tag, and detects a trailing `*`. Each word of the tag can be a
    * parameter.
    */
-  private unquotedTag(raw: string): { tag: string; isOpenBehind: boolean } {
+  private unquotedTag(raw: string): { tag: string; isOpenAfter: boolean } {
     const text = this.in;
     // `tag` is the result for raw[0, resolved).
     let [tag, resolved] = ['', 0];
     // The offset after the last character other than unescaped whitespace, and whether that character is an unescaped
     // `*`.
     let end = 0;
-    let isOpenBehind = false;
+    let isOpenAfter = false;
     for (let at = 0; at < raw.length; at++) {
       if (raw.charCodeAt(at) <= 32) continue;
       const isInWord = at > 0 && at === end;
-      if (isOpenBehind || raw[at] === '{' || (raw[at] === '$' && isInWord))
+      if (isOpenAfter || raw[at] === '{' || (raw[at] === '$' && isInWord))
         throw text.error('inside a tag, *, { and $ need a backslash');
-      isOpenBehind = raw[at] === '*';
+      isOpenAfter = raw[at] === '*';
       if (raw[at] === '$') {
         if (at > 0) this.countTags(1);
         const name = PARAM_NAME.exec(raw.slice(at + 1))![0];
@@ -379,7 +379,7 @@ class QueryParser {
     }
     if (end === 0) throw text.error();
     if (raw[0] === '%' && raw[end - 1] === '%') throw text.error('tags have no fuzzy matching');
-    return { tag: tag + unescaped(raw.slice(resolved, end - +isOpenBehind)), isOpenBehind };
+    return { tag: tag + unescaped(raw.slice(resolved, end - +isOpenAfter)), isOpenAfter };
   }
 
   private comparison(name: string, comparison: string): Node {
@@ -403,7 +403,7 @@ class QueryParser {
       return this.addVector({ kind: 'vectorRange' as const, radius, ...this.vectorQuery(name, items[2]) });
     }
     if (items.length === 4) return this.circle(name, items);
-    if (items.length === 2 || (items.length === 1 && !this.isOld && items[0][0] !== '('))
+    if (items.length === 2 || (items.length === 1 && !this.isDialect1 && items[0][0] !== '('))
       return this.range(name, items[0], items.at(-1)!);
     throw this.in.error();
   }

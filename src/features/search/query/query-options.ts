@@ -4,7 +4,7 @@ import type { CommandSettings } from '../../../engine/api/command-settings.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { SCORERS, UNLIMITED_ROWS } from '../search-settings.ts';
-import type { Words } from '../words.ts';
+import type { ArgumentCursor } from '../argument-cursor.ts';
 import type { Scoring } from './syntax.ts';
 
 const DEFAULT_TANH_FACTOR = 4;
@@ -48,7 +48,7 @@ export class QueryOptions {
   }
 
   /** Consumes one query option if one comes next. Returns true if it did. */
-  take(words: Words): boolean {
+  take(words: ArgumentCursor): boolean {
     if (words.takes('VERBATIM')) this.isVerbatim = true;
     else if (words.takes('NOSTOPWORDS')) this.keepsStopWords = true;
     else if (words.takes('TIMEOUT')) this.timeoutMs = words.count('TIMEOUT');
@@ -62,7 +62,7 @@ export class QueryOptions {
   }
 
   /** Like `take`, but only for SCORER and BM25STD_TANH_FACTOR. */
-  takeScoring(words: Words): boolean {
+  takeScoring(words: ArgumentCursor): boolean {
     if (words.takes('SCORER')) this.scoring = { ...this.scoring, name: words.choice('SCORER', SCORERS) };
     else if (words.takes('BM25STD_TANH_FACTOR')) {
       this.scoring = { ...this.scoring, tanhFactor: words.count('BM25STD_TANH_FACTOR') };

@@ -5,7 +5,7 @@
  */
 
 import type { Budget } from '../../../engine/api/budget.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { PART, PART_F64 } from '../index/part-layout.ts';
 import type { Language } from '../languages/languages.ts';
 import { Binder, type TermMatcher } from './matchers.ts';
@@ -38,9 +38,9 @@ export class Scorer {
   private readonly words: readonly QueryWord[];
   private readonly finder: WordFinder;
   /** The document frequency of each query word. A pattern is scored as a single rare word. */
-  private readonly having: number[];
+  private readonly docFrequency: number[];
   /** The document frequencies of each query word's literal form and of its literal stem. */
-  private readonly havingSpelling: [own: number, stem: number][];
+  private readonly spellingDocFrequency: [own: number, stem: number][];
   private spellings: { binder: Binder; ofWords: ReturnType<typeof spellingsOf>[] } | null = null;
   /** The score of every match if the query contains no words, before multiplying by the document score. */
   private readonly withoutWords: number;
@@ -52,8 +52,8 @@ export class Scorer {
     this.scoring = scoring;
     this.words = queryWords(filter);
     this.finder = new WordFinder(this.words, language, budget);
-    this.having = this.words.map(() => 0);
-    this.havingSpelling = this.words.map(() => [0, 0]);
+    this.docFrequency = this.words.map(() => 0);
+    this.spellingDocFrequency = this.words.map(() => [0, 0]);
     this.withoutWords = scoring.name.startsWith('BM25STD') && hasOnlyTags(filter) ? 0 : 1;
   }
 
@@ -63,28 +63,28 @@ export class Scorer {
   }
 
   /** Adds the corpus statistics of one partition. Call it for each shard before the first `score`. */
-  count(part: IndexPart, budget: Budget): void {
+  count(part: IndexPartition, budget: Budget): void {
     this.documents += part.get(PART.documents);
     this.totalLength += part.getDouble(PART_F64.totalLength);
     const binder = new Binder(part, 0, budget);
     for (const [i, { node }] of this.words.entries())
-      if (node.kind === 'word') this.having[i] += binder.word(node).size;
+      if (node.kind === 'word') this.docFrequency[i] += binder.word(node).size;
     if (this.scoring.name.startsWith('BM25STD')) return;
     for (const [i, word] of this.words.entries())
-      for (const [k, { size }] of spellingsOf(binder, word)?.entries() ?? []) this.havingSpelling[i][k] += size;
+      for (const [k, { size }] of spellingsOf(binder, word)?.entries() ?? []) this.spellingDocFrequency[i][k] += size;
   }
 
   /** Returns the score of a matching document. `binder` must have bound the query's filter. */
-  score(part: IndexPart, binder: Binder, doc: number): number {
+  score(part: IndexPartition, binder: Binder, doc: number): number {
     const own = part.index.score;
     switch (this.scoring.name) {
       case 'BM25STD':
-        return own * this.standard(part, binder, doc);
+        return own * this.bm25(part, binder, doc);
       case 'BM25STD.NORM':
         // Clamp to 1, because a document written after `highest` was computed may score higher.
-        return Math.min((own * this.standard(part, binder, doc)) / (this.highest || 1), 1);
+        return Math.min((own * this.bm25(part, binder, doc)) / (this.highest || 1), 1);
       case 'BM25STD.TANH':
-        return Math.tanh((own * this.standard(part, binder, doc)) / this.scoring.tanhFactor);
+        return Math.tanh((own * this.bm25(part, binder, doc)) / this.scoring.tanhFactor);
       case 'DISMAX':
         return this.words.length === 0 ? 1 : bestFrequencies(this.filter, binder, doc);
       case 'DOCSCORE':
@@ -93,37 +93,37 @@ export class Scorer {
       case 'HAMMING':
         return 0;
       default:
-        return own * this.byRarityAndDistance(binder, doc);
+        return own * this.legacyScore(binder, doc);
     }
   }
 
-  private withinDocuments(having: number): number {
-    return Math.min(Math.max(having, 1), this.documents);
+  private withinDocuments(docFrequency: number): number {
+    return Math.min(Math.max(docFrequency, 1), this.documents);
   }
 
-  private standard(part: IndexPart, binder: Binder, doc: number): number {
+  private bm25(part: IndexPartition, binder: Binder, doc: number): number {
     const { documents, totalLength, words } = this;
     if (words.length === 0) return this.withoutWords;
     const relativeLength = totalLength === 0 ? 1 : (part.tools.docs.lengthOf(doc) * documents) / totalLength;
     let sum = 0;
     for (let i = 0; i < words.length; i++) {
       const frequency = binder.bound.get(words[i].node)!.frequency(doc);
-      const having = this.withinDocuments(this.having[i]);
-      const rarity = Math.log(1 + (documents - having + 0.5) / (having + 0.5));
-      sum += (words[i].weight * rarity * frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * relativeLength));
+      const docFrequency = this.withinDocuments(this.docFrequency[i]);
+      const idf = Math.log(1 + (documents - docFrequency + 0.5) / (docFrequency + 0.5));
+      sum += (words[i].weight * idf * frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * relativeLength));
     }
     return sum;
   }
 
   /** Computes TFIDF, TFIDF.DOCNORM or legacy BM25, divided by the distance between the query words in the document. */
-  private byRarityAndDistance(binder: Binder, doc: number): number {
+  private legacyScore(binder: Binder, doc: number): number {
     const { documents, totalLength, words } = this;
     const { name } = this.scoring;
     if (words.length === 0) return this.withoutWords;
     const damping = OLD_K1 * (1 - OLD_B + (OLD_B * totalLength) / (documents || 1));
-    const scoreOf = (frequency: number, having: number): number => {
-      const rarity = Math.floor(Math.log2(1 + (documents + 1) / (this.withinDocuments(having) || 1)));
-      return rarity * (name === 'BM25' ? frequency / (frequency + damping) : frequency);
+    const scoreOf = (frequency: number, docFrequency: number): number => {
+      const idf = Math.floor(Math.log2(1 + (documents + 1) / (this.withinDocuments(docFrequency) || 1)));
+      return idf * (name === 'BM25' ? frequency / (frequency + damping) : frequency);
     };
     if (this.spellings?.binder !== binder)
       this.spellings = { binder, ofWords: words.map((word) => spellingsOf(binder, word)) };
@@ -135,8 +135,8 @@ export class Scorer {
       present.push(i);
       const { node, weight } = words[i];
       const [own = 0, ofStem = 0] = this.spellings.ofWords[i]?.map((one) => one.frequency(doc)) ?? [];
-      const [havingOwn, havingStem] = this.havingSpelling[i];
-      sum += weight * scoreOf(Math.max(frequency - ofStem, 0), this.having[i] - havingStem);
+      const [havingOwn, havingStem] = this.spellingDocFrequency[i];
+      sum += weight * scoreOf(Math.max(frequency - ofStem, 0), this.docFrequency[i] - havingStem);
       sum += weight * scoreOf(own, havingOwn);
       if (node.kind === 'word' && node.stem !== node.text) sum += weight * scoreOf(ofStem, havingStem);
     }

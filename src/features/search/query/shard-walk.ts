@@ -7,18 +7,18 @@
  */
 
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
-import { Pace } from '../../vectors/pace.ts';
+import { TimeSlice } from '../../vectors/time-slice.ts';
 import { VectorSearch } from '../../vectors/vector-search.ts';
 import { PHASE } from '../index/draft.ts';
-import type { IndexPart } from '../index/index-part.ts';
+import type { IndexPartition } from '../index/index-part.ts';
 import { PART } from '../index/part-layout.ts';
 import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
 import { Binder, type Matcher } from './matchers.ts';
-import { checkComplete, currentPart, nextStep } from './open-part.ts';
+import { checkComplete, currentPartition, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
 import type { Node, Query, VectorQuery, VectorRangeNode } from './syntax.ts';
-import { effortOf } from './vector-options.ts';
+import { efOf } from './vector-options.ts';
 
 /** Each step aims for this many candidates, from a window of at most MAX_WINDOW doc ids. */
 const CANDIDATES = 1024;
@@ -78,7 +78,7 @@ function* highestScore(call: SearchCall, query: Query): Steps<number> {
 /** Runs one query over all shards, and passes its matches to `sink`. */
 export class ShardWalk {
   readonly call: SearchCall;
-  part!: IndexPart;
+  part!: IndexPartition;
   binder!: Binder;
   private readonly query: Query;
   private readonly sink: MatchSink;
@@ -121,9 +121,9 @@ export class ShardWalk {
     if (scorer !== null && this.query.scoring.name === 'BM25STD.NORM')
       scorer.highest = yield* highestScore(call, this.query);
     if (scorer?.needsCounts)
-      for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPart(call, shard), call.budget);
+      for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPartition(call, shard), call.budget);
     for (let shard = 0; shard < shards; shard++) {
-      this.part = yield* currentPart(call, shard);
+      this.part = yield* currentPartition(call, shard);
       this.boundChanges = Number.NaN;
       this.scans = null;
       // Higher doc ids belong to documents that were added after the query started.
@@ -226,8 +226,8 @@ export class ShardWalk {
     const { metric, graph } = query.field.vector!;
     const root = part.rowsOf(query.field.number);
     if (root === 0) return end;
-    const margin = range === null ? 0 : (range.margin ?? graph?.margin);
-    this.search ??= new VectorSearch(metric, query.vector, { effort: effortOf(query), margin, budget: call.budget });
+    const margin = range === null ? 0 : (range.epsilon ?? graph?.epsilon);
+    this.search ??= new VectorSearch(metric, query.vector, { ef: efOf(query), margin, budget: call.budget });
     const found: { row: number; bound: number }[] = [];
     const visitor = {
       get limit(): number {
@@ -246,7 +246,7 @@ export class ShardWalk {
       },
     };
     const beganMs = call.uptimeMs();
-    const isDone = this.search.step(part.tools.rows, root, new Pace(scanMicros), visitor);
+    const isDone = this.search.step(part.tools.rows, root, new TimeSlice(scanMicros), visitor);
     visitor.settle();
     const factor = this.call.uptimeMs() - beganMs > 2 * STEP_MS ? 0.5 : 1.25;
     scanMicros = Math.min(STEP_MS * 1000, Math.max(MIN_SCAN_MICROS, scanMicros * factor));

@@ -36,9 +36,9 @@ export interface VectorQuery {
    * The query's EF_RUNTIME, BATCH_SIZE and EPSILON, if given. `isExact` is true for HYBRID_POLICY ADHOC_BF, which
    * forces a brute-force scan.
    */
-  effort?: number;
+  efRuntime?: number;
   batchSize?: number;
-  margin?: number;
+  epsilon?: number;
   isExact?: boolean;
 }
 

@@ -1,7 +1,7 @@
 /** The runtime options of KNN and VECTOR_RANGE, which tune the HNSW search. */
 import { EXACT } from '../../vectors/vector-search.ts';
 import { SearchError, shown } from '../search-error.ts';
-import { numberOf } from '../words.ts';
+import { numberOf } from '../argument-cursor.ts';
 import type { VectorQuery } from './syntax.ts';
 
 /**
@@ -18,10 +18,10 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
   const number = numberOf(value);
   if (name === 'ef_runtime' || name === 'batch_size') {
     check(Number.isInteger(number) && number > 0);
-    query[name === 'ef_runtime' ? 'effort' : 'batchSize'] = number;
+    query[name === 'ef_runtime' ? 'efRuntime' : 'batchSize'] = number;
   } else if (name === 'epsilon' && 'radius' in query) {
     check(number > 0);
-    query.margin = number;
+    query.epsilon = number;
   } else if (name === 'hybrid_policy') {
     check(/^(adhoc_bf|batches)$/i.test(value));
     query.isExact = value.toLowerCase() === 'adhoc_bf';
@@ -33,7 +33,7 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
  * Returns the `ef` for a VectorSearch: the larger of EF_RUNTIME and BATCH_SIZE, or EXACT for a FLAT field or a
  * brute-force query.
  */
-export function effortOf({ field, effort, batchSize = 0, isExact }: VectorQuery): number {
+export function efOf({ field, efRuntime: effort, batchSize = 0, isExact }: VectorQuery): number {
   const { graph } = field.vector!;
-  return graph === null || isExact === true ? EXACT : Math.max(effort ?? graph.searchEffort, batchSize);
+  return graph === null || isExact === true ? EXACT : Math.max(effort ?? graph.efRuntime, batchSize);
 }

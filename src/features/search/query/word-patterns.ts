@@ -28,9 +28,9 @@ function lettersOf(text: string): ArrayLike<string> {
 }
 
 /** Returns the pattern for `part*`, `*part` or `*part*`. */
-export function affixPattern(part: string, isOpenBefore: boolean, isOpenBehind: boolean): WordPattern {
+export function affixPattern(part: string, isOpenBefore: boolean, isOpenAfter: boolean): WordPattern {
   if (!isOpenBefore) return { prefix: part, fits: (text) => text.startsWith(part), notation: `PREFIX{${part}*}` };
-  if (!isOpenBehind) return { prefix: '', fits: (text) => text.endsWith(part), notation: `SUFFIX{*${part}}` };
+  if (!isOpenAfter) return { prefix: '', fits: (text) => text.endsWith(part), notation: `SUFFIX{*${part}}` };
   return { prefix: '', fits: (text) => text.includes(part), notation: `INFIX{*${part}*}` };
 }
 
@@ -49,17 +49,17 @@ export function wildcardPattern(pattern: string): WordPattern {
     const word = lettersOf(text);
     // After a mismatch, backtrack only to the last star and let it consume one more character. Backtracking to earlier
     // stars cannot produce a new match.
-    let [part, at, behindStar, starEnd] = [0, 0, -1, 0];
+    let [part, at, afterStar, starEnd] = [0, 0, -1, 0];
     while (at < word.length) {
       if (parts[part] === ANY_LETTERS) {
-        behindStar = ++part;
+        afterStar = ++part;
         starEnd = at;
       } else if (parts[part] === ANY_LETTER || parts[part] === word[at]) {
         part++;
         at++;
-      } else if (behindStar < 0) return false;
+      } else if (afterStar < 0) return false;
       else {
-        part = behindStar;
+        part = afterStar;
         at = ++starEnd;
       }
     }

@@ -5,10 +5,10 @@
  */
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { Steps } from '../../../engine/api/command-steps.ts';
-import { BestItems } from '../../vectors/best-items.ts';
+import { TopK } from '../../vectors/top-k.ts';
 import { lowerCase } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
-import { type Dictionaries, lettersOf } from './dictionaries.ts';
+import { type SuggestionStore, lettersOf } from './suggestion-store.ts';
 
 /** The number of completions is limited because the reply is built in a single step, with one lookup per completion. */
 const MAX_COMPLETIONS = 10_000;
@@ -43,23 +43,23 @@ function bestFirst(a: Candidate, b: Candidate): number {
 
 /** The search of one FT.SUGGET. All methods require the latch of the dictionary's shard. */
 export class CompletionSearch {
-  private readonly dictionaries: Dictionaries;
+  private readonly dictionaries: SuggestionStore;
   private readonly request: CompletionRequest;
   private readonly budget: Budget;
   private readonly lower: string;
-  private readonly best: BestItems<Candidate>;
+  private readonly best: TopK<Candidate>;
   /** The result of `run`. */
   private readonly candidates: Candidate[] = [];
   private root = 0;
   /** The entry of the suggestion that equals the prefix, or 0. */
   private exact = 0;
 
-  constructor(dictionaries: Dictionaries, request: CompletionRequest, budget: Budget) {
+  constructor(dictionaries: SuggestionStore, request: CompletionRequest, budget: Budget) {
     this.dictionaries = dictionaries;
     this.request = request;
     this.budget = budget;
     this.lower = lowerCase(request.prefix);
-    this.best = new BestItems(Math.min(request.max, MAX_COMPLETIONS + 1), bestFirst);
+    this.best = new TopK(Math.min(request.max, MAX_COMPLETIONS + 1), bestFirst);
   }
 
   /**
@@ -125,7 +125,7 @@ export class CompletionSearch {
     let before = '';
     for (const letter of letters.slice(0, -1)) {
       const behind = lower.slice(before.length + letter.length);
-      for (let other = this.letterBehind(before, ''); other !== null; other = this.letterBehind(before, other)) {
+      for (let other = this.letterAfter(before, ''); other !== null; other = this.letterAfter(before, other)) {
         if (this.budget.needsPause(WORK.search + lower.length)) yield;
         if (other === letter || other === '\0') continue;
         const rests = [other + behind, other + letter + behind, ...(behind.startsWith(other) ? [behind] : [])];
@@ -133,7 +133,7 @@ export class CompletionSearch {
           if (!rests.some((one) => one !== rest && rest.startsWith(one))) yield* this.scan(before + rest);
       }
       before += letter;
-      if (this.letterBehind(before, '') === null) return;
+      if (this.letterAfter(before, '') === null) return;
     }
     // With FUZZY, scanning the prefix without its last character covers every edit of that character.
     yield* this.scan(letters.length > 0 ? before : lower);
@@ -143,7 +143,7 @@ export class CompletionSearch {
    * Returns the smallest character greater than `last` that follows `before` in any member, or null. Pass '' as `last`
    * to get the first.
    */
-  private letterBehind(before: string, last: string): string | null {
+  private letterAfter(before: string, last: string): string | null {
     const { dictionaries, root } = this;
     const rank = last === '' ? dictionaries.countBefore(root, before) : dictionaries.countUpTo(root, before + last);
     const entry = dictionaries.entryAt(root, rank);

@@ -5,7 +5,7 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
 import { type CommandSpec, replyingErrors } from '../../../engine/api/command-spec.ts';
-import { inOnePiece, type Steps } from '../../../engine/api/command-steps.ts';
+import { runToCompletion, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import {
   commandFamily,
@@ -26,13 +26,13 @@ import { redisNamesOf } from '../definitions/redis-records.ts';
 import { SearchError } from '../search-error.ts';
 import { type Completion, type CompletionRequest, CompletionSearch } from './completions.ts';
 import {
-  dictionariesOf,
+  suggestionStoreOf,
   MAX_PAYLOAD_BYTES,
   MAX_TEXT_BYTES,
   memberOf,
   suggestionOf,
   TYPE_SUGGESTIONS,
-} from './dictionaries.ts';
+} from './suggestion-store.ts';
 
 declare module '../../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -78,7 +78,7 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { score, increments, payload } = readAddition(args);
   const entry = ctx.findWrite(1);
   const { ks } = ctx;
-  const dictionaries = dictionariesOf(ks);
+  const dictionaries = suggestionStoreOf(ks);
   let root = rootOf(ctx, entry);
   const given = textArgument(args);
   // A Redis master silently ignores an overlong suggestion but still propagates the command, so a record must not fail.
@@ -105,7 +105,7 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 function ftSugdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const entry = ctx.findWrite(1);
   const root = rootOf(ctx, entry);
-  const dictionaries = dictionariesOf(ctx.ks);
+  const dictionaries = suggestionStoreOf(ctx.ks);
   const given = textArgument(args);
   const old = root === 0 || given === null ? 0 : dictionaries.find(root, given);
   if (old === 0) return reply.integer(0);
@@ -156,7 +156,7 @@ function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch |
   const shard = ctx.shardOfArg[1];
   try {
     const search = new CompletionSearch(
-      dictionariesOf(ctx.spaces[shard]),
+      suggestionStoreOf(ctx.spaces[shard]),
       { ...readOptions(args), prefix },
       ctx.budget,
     );
@@ -177,9 +177,9 @@ function completionsOf(ctx: CommandContext, root: number, request: CompletionReq
   if (outcome instanceof CommandError) throw outcome;
   const found = outcome?.completions(root) ?? null;
   if (found !== null) return found;
-  const search = new CompletionSearch(dictionariesOf(ctx.ks), request, ctx.budget);
+  const search = new CompletionSearch(suggestionStoreOf(ctx.ks), request, ctx.budget);
   const steps = search.run(ctx.ks.shard, () => root);
-  inOnePiece(ctx, steps);
+  runToCompletion(ctx, steps);
   return search.completions(root)!;
 }
 
@@ -188,7 +188,7 @@ function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const root = rootOf(ctx, ctx.findRead(1));
   const prefix = textArgument(args);
   if (root === 0 || prefix === null) return reply.emptyArray();
-  const dictionaries = dictionariesOf(ctx.ks);
+  const dictionaries = suggestionStoreOf(ctx.ks);
   const completions = completionsOf(ctx, root, { prefix, isFuzzy, max });
   reply.array(completions.length * (1 + +withScores + +withPayloads));
   for (const { entry, score } of completions) {
@@ -202,7 +202,7 @@ function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 
 function ftSuglen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const root = rootOf(ctx, ctx.findRead(1));
-  reply.integer(root && dictionariesOf(ctx.ks).count(root));
+  reply.integer(root && suggestionStoreOf(ctx.ks).count(root));
 }
 
 const family = commandFamily('suggestion', 'search');

@@ -16,14 +16,14 @@ import { DamagedRdbError, type RdbReader } from '../../../storage/types/encoding
 import type { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
 import { MEMBER_AT, MEMBER_BYTES_MASK } from '../../../storage/types/sorted-sets/sorted-set-index.ts';
 import {
-  Dictionaries,
-  dictionariesOf,
+  SuggestionStore,
+  suggestionStoreOf,
   MAX_PAYLOAD_BYTES,
   MAX_TEXT_BYTES,
   memberOf,
   suggestionOf,
   TYPE_SUGGESTIONS,
-} from './dictionaries.ts';
+} from './suggestion-store.ts';
 
 const NAME = 'trietype0';
 const MODULE_ID = moduleId(NAME, 1);
@@ -33,16 +33,16 @@ const BYTES_PER_ELEMENT = 512;
 export const SUGGESTIONS_TYPE: DataType = {
   id: TYPE_SUGGESTIONS,
   name: NAME,
-  open: (arena, hasher) => new Dictionaries(arena, hasher),
+  open: (arena, hasher) => new SuggestionStore(arena, hasher),
   writer: dictionaryWriter,
   ...moduleReaders(MODULE_ID, readDictionary),
   copy: () => 'whole',
   digest(digest, ks, h) {
-    const dictionaries = dictionariesOf(ks);
+    const dictionaries = suggestionStoreOf(ks);
     for (let entry = dictionaries.entryAt(ks.structure(h), 0); entry !== 0; entry = dictionaries.nextEntry())
       mixInto(digest, dictionaries.member(entry));
   },
-  defragment: (ks, root, _encoding, mover) => dictionariesOf(ks).index.defragment(root, mover),
+  defragment: (ks, root, _encoding, mover) => suggestionStoreOf(ks).index.defragment(root, mover),
 };
 
 function dictionaryWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
@@ -101,7 +101,7 @@ function readString(from: RdbReader, maxBytes: number): Buffer {
 
 /** Deserializes a dictionary into `sink`. Yields after each suggestion. Throws DamagedRdbError. */
 function* readDictionary(from: RdbReader, sink: ValueSink): Generator<void, void> {
-  const dictionaries = dictionariesOf(sink.ks);
+  const dictionaries = suggestionStoreOf(sink.ks);
   check(from.length() === MODULE_PART.unsigned, 'no size');
   const count = from.length();
   sink.reserve(dictionaries.growthBytes(0, Buffer.alloc(0)));

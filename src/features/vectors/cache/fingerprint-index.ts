@@ -1,5 +1,5 @@
 /** Finds the rows of a RowList by their fingerprints. */
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { quickRandom32 } from '../../../env/random.ts';
 import type { RowList } from './graph-access.ts';
 

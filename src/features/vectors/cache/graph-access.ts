@@ -1,5 +1,5 @@
 /** Access to one graph in many short steps, between which commands may change or delete the graph. */
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { METRICS } from '../distances.ts';
 import { GRAPH, GROUP_ROWS } from '../graph-layout.ts';
 import type { OpenGraph } from '../open-graph.ts';
@@ -34,8 +34,8 @@ export function shapeOf(rows: VectorRows, graph: OpenGraph): GraphShape {
   return {
     metric: METRICS.indexOf(rows.metric(table)),
     dimensions: rows.dimensions(table),
-    m: graph.links,
-    efConstruction: graph.get(GRAPH.effort),
+    m: graph.m,
+    efConstruction: graph.get(GRAPH.efConstruction),
   };
 }
 

@@ -201,7 +201,7 @@ export class GraphCache {
     for (const graph of this.graphs.values()) {
       if (!graph.isNew || this.phase === 'stopping') continue;
       const candidates = [...this.entries].filter((entry) => fits(entry, graph));
-      if (candidates.length > 0 && (graph.isFilling || this.acceptor.dataKeeper?.isBehind() === true)) continue;
+      if (candidates.length > 0 && (graph.isFilling || this.acceptor.durabilityProvider?.isBehind() === true)) continue;
       await this.attempt('Cannot restore a vector graph, so it is built again', async () => {
         const access = this.accessTo(graph);
         if (!(await access.shared((open) => open.changePhase(PHASE.new, PHASE.restoring)))) return;

@@ -9,7 +9,7 @@
  * Invariant 3: rows become linked only after the whole file has been read. A builder clears the lists of a pending row,
  * so a failed attempt leaves nothing to undo.
  */
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import { LEVEL_BITS, MAX_LEVEL, RESTORED, rowOfLink } from '../graph-layout.ts';
 import type { OpenGraph } from '../open-graph.ts';
@@ -179,7 +179,7 @@ function translateLists({ links, levels }: Nodes, first: number, m: number, word
 function storeLists(graph: OpenGraph, { links, levels }: Nodes, first: number, words: Int32Array): void {
   for (let node = first, from = 0; from < words.length; node++) {
     if (links[node] === 0 || !graph.isCurrent(links[node])) {
-      from += listWordsOf(graph.links, levels[node]);
+      from += listWordsOf(graph.m, levels[node]);
       continue;
     }
     for (let layer = 0; layer <= levels[node]; layer++) {

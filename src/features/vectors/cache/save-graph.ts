@@ -2,7 +2,7 @@
  * Writes the linked rows of a graph to a file (graph-file.ts) while commands and builders continue. The file is not a
  * point-in-time snapshot and need not be one: any set of links between the right vectors is a valid graph.
  */
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { GRAPH, rowOfLink } from '../graph-layout.ts';
 import type { OpenGraph } from '../open-graph.ts';
 import { type GraphAccess, InterruptedError, listRows, type RowList, shapeOf } from './graph-access.ts';
@@ -71,7 +71,7 @@ function copyLists(graph: OpenGraph, listed: RowList, nodeOfRow: Int32Array, row
   for (const row of rows) {
     if (!graph.isCurrent(links[row])) {
       // The row was written or removed after it was listed, so its lists belong to another vector or are freed.
-      words.fill(STALE_LINK, count, (count += listWordsOf(graph.links, levels[row])));
+      words.fill(STALE_LINK, count, (count += listWordsOf(graph.m, levels[row])));
       continue;
     }
     for (let layer = 0; layer <= levels[row]; layer++) {

@@ -5,7 +5,7 @@ import { LightUserdata, type LuaValue, typeName } from '../../runtime/lua-values
 import { generalDigits } from '../../runtime/number-digits.ts';
 import { textOfNumber } from '../../runtime/number-texts.ts';
 import { LuaTable } from '../../runtime/table.ts';
-import { finishText, forgetText, startText, writeByte, writeText } from '../byte-writer.ts';
+import { finishText, discardText, startText, writeByte, writeText } from '../byte-writer.ts';
 import { NestedError, withLocation } from '../nested-error.ts';
 import { ARRAY_MARK, type JsonSettings, STACK_SLOTS, toInt } from './json-settings.ts';
 import { writeInteger, writeString } from './json-writer.ts';
@@ -23,7 +23,7 @@ export function encodeJson(value: LuaValue, settings: JsonSettings): string {
     write(value, settings, 0, 1);
     return finishText();
   } catch (thrown) {
-    forgetText();
+    discardText();
     throw withLocation(thrown);
   }
 }

@@ -3,7 +3,7 @@ import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts
 import { LuaError } from '../../runtime/lua-errors.ts';
 import type { LuaResults, LuaValue } from '../../runtime/lua-values.ts';
 import { LuaTable } from '../../runtime/table.ts';
-import { finishText, forgetText, startText } from '../byte-writer.ts';
+import { finishText, discardText, startText } from '../byte-writer.ts';
 import { packValue } from './msgpack-pack.ts';
 import { unpackedUntil, unpackValues } from './msgpack-unpack.ts';
 
@@ -17,7 +17,7 @@ export const msgpackLibrary = LuaTable.of({
       for (let i = 0; i < values.length; i++) packValue(values[i], 0);
       return finishText();
     } catch (thrown) {
-      forgetText();
+      discardText();
       throw thrown;
     }
   },

@@ -61,7 +61,7 @@ export function writeHandleBelow(socket: Socket): WriteHandle | null {
  * Intercepts the stream layer's next write to this handle, and sets `writeDirectly` to match the calling convention
  * observed.
  */
-export function learnFrom(handle: WriteHandle): void {
+export function detectWriteApi(handle: WriteHandle): void {
   const plain = handle.writeBuffer;
   handle.writeBuffer = function learning(this: WriteHandle, request, bytes) {
     handle.writeBuffer = plain;

@@ -13,7 +13,7 @@ import { dial } from './dial.ts';
 /**
  * The arguments of a command. Strings are encoded as latin1, and an array of buffers is concatenated into one argument.
  */
-export type Words = readonly (string | number | Buffer | Buffer[])[];
+export type CommandArguments = readonly (string | number | Buffer | Buffer[])[];
 
 /** The maximum size of one write, which bounds the time spent on encryption. The timeout restarts after each write. */
 const WRITE_BYTES = 256 * 1024;
@@ -104,7 +104,7 @@ export class RespLink {
    * Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with
    * RespLinkError. Calls may overlap.
    */
-  async call(...words: Words): Promise<string> {
+  async call(...words: CommandArguments): Promise<string> {
     return (await this.pipeline([words]))[0];
   }
 
@@ -112,7 +112,7 @@ export class RespLink {
    * Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. A bulk string is returned as '$'
    * followed by its contents.
    */
-  async callForText(...words: Words): Promise<string> {
+  async callForText(...words: CommandArguments): Promise<string> {
     return (await this.send([words], true))[0];
   }
 
@@ -120,7 +120,7 @@ export class RespLink {
    * Sends several commands like `call`, and returns their replies in order. Large buffers are not copied, and must not
    * be modified until the replies have arrived.
    */
-  pipeline(commands: readonly Words[]): Promise<string[]> {
+  pipeline(commands: readonly CommandArguments[]): Promise<string[]> {
     return this.send(commands, false);
   }
 
@@ -129,11 +129,11 @@ export class RespLink {
     return { local: this.socket!.localAddress!, remote: this.socket!.remoteAddress! };
   }
 
-  private send(commands: readonly Words[], allowsBulk: boolean): Promise<string[]> {
+  private send(commands: readonly CommandArguments[], allowsBulk: boolean): Promise<string[]> {
     if (this.error !== null) return Promise.reject(this.error);
     if (commands.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
-      for (const piece of piecesOf(commands)) this.unsent.push(piece);
+      for (const piece of encodeInChunks(commands)) this.unsent.push(piece);
       const request = { count: commands.length, lines: [], allowsBulk, resolve, reject };
       if (this.requests.push(request) === 1) this.restartTimer();
       if (this.isConnected && !this.isWriting) this.writeNext();
@@ -217,7 +217,7 @@ function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
 }
 
 /** Encodes the commands as RESP, and yields the bytes in chunks of about WRITE_BYTES. */
-function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
+function* encodeInChunks(commands: readonly CommandArguments[]): Generator<Buffer> {
   let text = '';
   for (const words of commands) {
     text += `*${words.length}\r\n`;

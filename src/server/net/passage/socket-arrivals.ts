@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import type { SocketMessage, SocketSource } from '../../threads/thread-messages.ts';
-import { descriptorLine } from '../node-internals/descriptor-line.ts';
+import { descriptorChannel } from '../node-internals/descriptor-channel.ts';
 import { fallbacksInUse } from '../node-internals/fallbacks.ts';
 import { type SocketAddress, socketOf, withAddresses } from '../node-internals/handles.ts';
 
@@ -11,7 +11,7 @@ type Take = (message: SocketMessage) => void;
 const RECEIVED = 'k';
 
 /** Passes each arriving socket to `take`. Resolves as soon as the acceptor can connect. */
-export async function receiveSockets({ way, path }: SocketSource, take: Take): Promise<void> {
+export async function receiveSockets({ mode: way, path }: SocketSource, take: Take): Promise<void> {
   if (way === 'transfer') return;
   fallbacksInUse.add(way);
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true });
@@ -25,10 +25,10 @@ export async function receiveSockets({ way, path }: SocketSource, take: Take): P
 }
 
 function receiveDescriptors(local: net.Socket, take: Take): void {
-  const line = descriptorLine(local);
-  line.socket.on('data', (text) => {
-    const handle = line.takeHandle();
-    line.socket.write(RECEIVED);
+  const channel = descriptorChannel(local);
+  channel.socket.on('data', (text) => {
+    const handle = channel.takeHandle();
+    channel.socket.write(RECEIVED);
     // No handle arrives if the client's socket was closed before it was sent.
     if (handle !== null) take({ ...JSON.parse(String(text)), socket: unreadSocket(handle) });
   });

@@ -18,14 +18,14 @@ import { dirname, join, sep } from 'node:path';
 import Denque from 'denque';
 import { randomHex } from '../../../env/random.ts';
 import type { WorkerLink } from '../../threads/supervisor.ts';
-import type { SocketMessage, SocketSource, SocketWay } from '../../threads/thread-messages.ts';
-import { type DescriptorLine, descriptorLine } from '../node-internals/descriptor-line.ts';
+import type { SocketMessage, SocketSource, SocketPassingMode } from '../../threads/thread-messages.ts';
+import { type DescriptorChannel, descriptorChannel } from '../node-internals/descriptor-channel.ts';
 
 /**
  * Returns the best mode that this OS and Node.js version support. Tests can override it with the environment variable
  * `SKEIN_SOCKETS`.
  */
-export function socketWay(): SocketWay {
+export function socketPassingMode(): SocketPassingMode {
   const wanted = process.env['SKEIN_SOCKETS'];
   if (wanted === 'transfer' || wanted === 'descriptor' || wanted === 'relay') return wanted;
   if (canTransfer()) return 'transfer';
@@ -33,7 +33,7 @@ export function socketWay(): SocketWay {
 }
 
 /** The startup log line for each mode, or '' for none. */
-export const NOTICES: Readonly<Record<SocketWay, string>> = {
+export const NOTICES: Readonly<Record<SocketPassingMode, string>> = {
   transfer: '',
   descriptor: 'Connections are passed to worker threads as file descriptors (Node.js 24.21 or later transfers them faster)',
   relay: 'The main thread relays the traffic of all connections: upgrade to Node.js 24.21 or later for better performance',
@@ -65,13 +65,13 @@ function uniqueName(): string {
 
 /** Sends accepted sockets to the workers in one of the three modes. Runs on the acceptor. */
 export class SocketPassage {
-  readonly way: SocketWay;
+  readonly mode: SocketPassingMode;
   /** The address at which each worker receives sockets, indexed by worker. */
   private readonly sources: SocketSource[] = [];
-  private readonly lines: DescriptorQueue[] = [];
+  private readonly channels: DescriptorQueue[] = [];
 
-  constructor(way: SocketWay) {
-    this.way = way;
+  constructor(mode: SocketPassingMode) {
+    this.mode = mode;
   }
 
   /**
@@ -80,14 +80,14 @@ export class SocketPassage {
    * a file with the same number in between.
    */
   get letsThreadsEnd(): boolean {
-    return this.way !== 'descriptor';
+    return this.mode !== 'descriptor';
   }
 
   /** Chooses and returns the mode and local address by which `worker` will receive its sockets. */
   prepare(worker: number): SocketSource {
-    const { way } = this;
-    const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownDirectory() : uniqueName();
-    return (this.sources[worker] = { way, path: `${beginning}${worker}` });
+    const { mode } = this;
+    const beginning = mode === 'transfer' ? '' : mode === 'descriptor' ? ownDirectory() : uniqueName();
+    return (this.sources[worker] = { mode, path: `${beginning}${worker}` });
   }
 
   /**
@@ -95,17 +95,17 @@ export class SocketPassage {
    * `send`.
    */
   async open(worker: number): Promise<void> {
-    if (this.way !== 'descriptor') return;
+    if (this.mode !== 'descriptor') return;
     const { path } = this.sources[worker];
     const local = net.connect(path).pause();
     await once(local, 'connect');
-    this.lines[worker] = new DescriptorQueue(descriptorLine(local));
+    this.channels[worker] = new DescriptorQueue(descriptorChannel(local));
     rmSync(dirname(path), { recursive: true, force: true });
   }
 
   send(thread: WorkerLink, worker: number, message: SocketMessage): void {
-    if (this.way === 'descriptor') this.lines[worker].add(message);
-    else if (this.way === 'relay') relay(message, this.sources[worker].path);
+    if (this.mode === 'descriptor') this.channels[worker].add(message);
+    else if (this.mode === 'relay') relay(message, this.sources[worker].path);
     // The cast is needed because @types/node does not declare sockets as transferable.
     else thread.postMessage(message, [message.socket as unknown as ArrayBuffer]);
   }
@@ -116,12 +116,12 @@ export class SocketPassage {
  * after which the worker has that descriptor and this thread closes its own copy.
  */
 class DescriptorQueue {
-  private readonly line: DescriptorLine;
+  private readonly channel: DescriptorChannel;
   private readonly queue = new Denque<SocketMessage>();
 
-  constructor(line: DescriptorLine) {
-    this.line = line;
-    line.socket.on('data', () => {
+  constructor(channel: DescriptorChannel) {
+    this.channel = channel;
+    channel.socket.on('data', () => {
       this.queue.shift()?.socket.destroy();
       this.sendFirst();
     });
@@ -133,7 +133,7 @@ class DescriptorQueue {
 
   private sendFirst(): void {
     const first = this.queue.peekFront();
-    if (first !== undefined) this.line.send(JSON.stringify({ ...first, socket: null }), first.socket);
+    if (first !== undefined) this.channel.send(JSON.stringify({ ...first, socket: null }), first.socket);
   }
 }
 

@@ -3,7 +3,7 @@
  * contexts.
  */
 import { type OpenSsl, OpenSslError, openSsl } from '../../../env/openssl.ts';
-import { type SslCensus, SslConnection, type SslInTransit } from '../../../env/ssl-connection.ts';
+import { type SslCountListener, SslConnection, type SslInTransit } from '../../../env/ssl-connection.ts';
 import { SslContext, type SslContextOptions } from '../../../env/ssl-context.ts';
 import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
@@ -12,7 +12,7 @@ export interface SslServerDeps {
   /** True if the process uses io_uring. Without io_uring, all TLS connections use node:tls. */
   usesUring: boolean;
   store: TlsStore;
-  census: SslCensus;
+  census: SslCountListener;
   warn: (text: string) => void;
 }
 

@@ -50,7 +50,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
   private pos = 0;
   /** True after close_notify was received. Later bytes are dropped. */
   private hasEnded = false;
-  private hasToldEnd = false;
+  private hasNotifiedEnd = false;
   private isClosed = false;
   private isPaused = false;
   /** True while `receive` is delivering input. `readNow`, which runs during a slow script, must then not read ahead. */
@@ -74,7 +74,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.writer.sendOwnRecords();
     // Defer delivering the buffered records: no command may run now, because a connection can arrive in the middle of a
     // slow script.
-    this.fallBehind();
+    this.scheduleCatchUp();
   }
 
   override createWriter(onDrain: () => void): OutputWriter {
@@ -119,7 +119,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     } while ((pos < end || this.ssl.hasInput) && !this.hasEnded && !this.isClosed);
     this.isReceiving = false;
     spare = plain;
-    if (this.hasEnded) this.tellEnd();
+    if (this.hasEnded) this.notifyEnd();
   }
 
   /**
@@ -153,7 +153,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.destroy();
   }
 
-  private fallBehind(): void {
+  private scheduleCatchUp(): void {
     if (!this.isBehind) this.host.soon(() => this.catchUp());
     this.isBehind = true;
   }
@@ -177,7 +177,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     const end = this.decrypt(this.held, 0, this.held.length, buf, 0);
     this.held = this.held.subarray(this.pos);
     // Leave the remaining records and any EOF to the event loop.
-    this.fallBehind();
+    this.scheduleCatchUp();
     return end;
   }
 
@@ -186,12 +186,12 @@ export class SslSocket extends ClientSocket implements ByteSink {
   /** Handles EOF. A missing close_notify is tolerated: truncation is harmless, because a partial command never runs. */
   onEnd(): void {
     this.catchUp();
-    this.tellEnd();
+    this.notifyEnd();
   }
 
-  private tellEnd(): void {
-    if (this.hasToldEnd || this.isClosed) return;
-    this.hasToldEnd = true;
+  private notifyEnd(): void {
+    if (this.hasNotifiedEnd || this.isClosed) return;
+    this.hasNotifiedEnd = true;
     this.sink.onEnd();
   }
 

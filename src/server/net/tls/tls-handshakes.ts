@@ -77,7 +77,7 @@ export class TlsHandshakes {
 
   /** Starts a node:tls handshake on a new, paused socket, and reports the outcome to `sink`. */
   begin(raw: Socket, sink: TlsSink, authSetting: SettingName = 'tls-auth-clients'): void {
-    this.enqueue(raw, sink, (attempt) => this.shakeByNode(attempt, sink, authSetting));
+    this.enqueue(raw, sink, (attempt) => this.handshakeWithNodeTls(attempt, sink, authSetting));
   }
 
   /**
@@ -86,8 +86,8 @@ export class TlsHandshakes {
   beginClient(raw: Socket, server: SslServer, sink: ClientTlsSink): void {
     this.enqueue(raw, sink, (attempt) => {
       attempt.ssl = server.accept(this.deps.settings.text('tls-auth-clients'));
-      if (attempt.ssl === null) this.shakeByNode(attempt, sink, 'tls-auth-clients');
-      else this.shakeByOpenSsl(attempt, attempt.ssl, sink);
+      if (attempt.ssl === null) this.handshakeWithNodeTls(attempt, sink, 'tls-auth-clients');
+      else this.handshakeWithOpenSsl(attempt, attempt.ssl, sink);
     });
   }
 
@@ -95,7 +95,7 @@ export class TlsHandshakes {
    * Watches a socket for errors and the handshake timeout, and queues `startHandshake` once the client's first bytes
    * arrive.
    */
-  private enqueue(raw: Socket, sink: TlsSink, shake: (attempt: Attempt) => void): void {
+  private enqueue(raw: Socket, sink: TlsSink, startHandshake: (attempt: Attempt) => void): void {
     const { host, settings, log } = this.deps;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
     const laddr = addressText(raw.localAddress, raw.localPort);
@@ -119,7 +119,7 @@ export class TlsHandshakes {
     // The client has closed its side before its handshake was done.
     raw.once('end', () => fail(DISCONNECTED));
     const start = (): void => {
-      if (!raw.destroyed) shake(attempt);
+      if (!raw.destroyed) startHandshake(attempt);
     };
     const onReadable = (): void => {
       // A 'readable' event without bytes means that the client has closed its side.
@@ -129,7 +129,7 @@ export class TlsHandshakes {
     raw.once('readable', host.guard(onReadable, undefined));
   }
 
-  private shakeByNode({ raw, done, fail }: Attempt, sink: TlsSink, authSetting: SettingName): void {
+  private handshakeWithNodeTls({ raw, done, fail }: Attempt, sink: TlsSink, authSetting: SettingName): void {
     const { host, settings } = this.deps;
     const socket = this.secure(raw, settings.text(authSetting), fail);
     socket.once('end', () => fail(DISCONNECTED));
@@ -142,7 +142,7 @@ export class TlsHandshakes {
     socket.once('secure', host.guard(onSecure, undefined));
   }
 
-  private shakeByOpenSsl({ raw, done, fail }: Attempt, ssl: SslConnection, sink: ClientTlsSink): void {
+  private handshakeWithOpenSsl({ raw, done, fail }: Attempt, ssl: SslConnection, sink: ClientTlsSink): void {
     const { host, settings } = this.deps;
     const onDone = (established: EstablishedSsl): void => {
       // Check the certificate requirement again: OpenSSL applied the tls-auth-clients value from the start of the

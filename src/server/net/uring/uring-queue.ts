@@ -111,7 +111,7 @@ export class UringQueue {
   // ---- operations
 
   /** Ensures capacity to queue one operation with `bytes` of output. May call `submit`, which may close sockets. */
-  makeRoom(bytes: number): void {
+  ensureCapacity(bytes: number): void {
     while (this.ring.isFull || this.outputEnd + bytes > OUTPUT_BYTES) this.submit();
   }
 
@@ -144,13 +144,13 @@ export class UringQueue {
   }
 
   cancel(slot: number, operation: number): void {
-    this.makeRoom(0);
+    this.ensureCapacity(0);
     this.ring.cancel(OPERATION.cancel, (slot << OPERATION_BITS) | operation);
     this.events.onWork();
   }
 
   awaitTime(micros: number): void {
-    this.makeRoom(0);
+    this.ensureCapacity(0);
     this.ring.awaitTime(OPERATION.timer, micros);
   }
 
@@ -159,7 +159,7 @@ export class UringQueue {
    * slot 0.
    */
   awaitEventLoop(fd: number): void {
-    this.makeRoom(0);
+    this.ensureCapacity(0);
     this.ring.awaitInput(OPERATION.eventLoop, fd);
   }
 
@@ -205,7 +205,7 @@ export class UringQueue {
     const { tag, result, hasMore } = this.ring;
     let { buffer } = this.ring;
     if (buffer >= 0 && result <= 0) {
-      this.ring.giveBack(buffer);
+      this.ring.releaseBuffer(buffer);
       buffer = -1;
     }
     let at = this.end - ARRIVAL_WORDS;
@@ -289,14 +289,14 @@ export class UringQueue {
    * Stashes all arrivals in their sockets without delivering them. Used by code that needs a socket's input now but
    * must not run other clients' commands. See `submit` for `waits`.
    */
-  keepArrivals(waits = false): void {
+  stashArrivals(waits = false): void {
     this.events.onLaterInput();
     this.submit(waits);
     while (this.first < this.end) {
       const [tag, result, buffer, isLast] = this.arrivals.subarray(this.first, (this.first += ARRIVAL_WORDS));
       const socket = this.sockets[tag >> OPERATION_BITS]!;
       const start = buffer * RECEIVE_BUFFER_BYTES;
-      socket.keep(result, buffer < 0 ? null : this.ring.received.subarray(start, start + result), isLast !== 0);
+      socket.stash(result, buffer < 0 ? null : this.ring.received.subarray(start, start + result), isLast !== 0);
       this.giveBack(buffer, result);
       this.behind.add(socket);
     }
@@ -308,6 +308,6 @@ export class UringQueue {
    */
   private giveBack(first: number, bytes: number): void {
     if (first < 0) return;
-    for (let i = 0; i * RECEIVE_BUFFER_BYTES < bytes; i++) this.ring.giveBack(first + i);
+    for (let i = 0; i * RECEIVE_BUFFER_BYTES < bytes; i++) this.ring.releaseBuffer(first + i);
   }
 }

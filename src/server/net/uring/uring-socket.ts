@@ -62,14 +62,14 @@ export class UringSocket extends ClientSocket {
   /** True if the active receive operation has delivered bytes. */
   private hasReceived = false;
   /** The result (0 or a negated errno) of a stashed completion that ends the input after the stashed bytes, or null. */
-  private keptEnd: number | null = null;
+  private stashedEnd: number | null = null;
   /**
    * True for Unix sockets, which use single-shot receives: some kernels never report EOF to a multishot receive on a
    * Unix socket if the EOF arrives together with data.
    */
   readonly receivesOnce: boolean;
   /** Input that arrived while it could not be delivered. It never exceeds the total size of the ring's buffers. */
-  private readonly kept: Buffer[] = [];
+  private readonly stashed: Buffer[] = [];
 
   constructor(socket: Socket, queue: UringQueue) {
     super(socket);
@@ -103,7 +103,7 @@ export class UringSocket extends ClientSocket {
     // earlier replies to other clients.
     if (this.sendEnd !== 0 || end - start > MAX_QUEUED_SEND_BYTES) this.queue.submit();
     if (end - start > MAX_QUEUED_SEND_BYTES || this.writer!.pendingBytes > 0) return false;
-    this.queue.makeRoom(end - start);
+    this.queue.ensureCapacity(end - start);
     if (!this.isDetached && end > start) this.queue.send(this, buf, start, end);
     return true;
   }
@@ -128,7 +128,7 @@ export class UringSocket extends ClientSocket {
 
   override resume(): void {
     this.isPaused = false;
-    if (this.kept.length === 0) this.continueReading();
+    if (this.stashed.length === 0) this.continueReading();
   }
 
   /**
@@ -137,7 +137,7 @@ export class UringSocket extends ClientSocket {
    */
   onInput(operation: number, result: number, isLast: boolean, buf: Buffer, start: number): void {
     if (isLast) this.recordLastCompletion();
-    if (this.kept.length > 0) this.passKept();
+    if (this.stashed.length > 0) this.deliverStashed();
     if (this.isDetached) return;
     if (operation === OPERATION.receive && result > 0) {
       this.hasReceived = true;
@@ -157,23 +157,23 @@ export class UringSocket extends ClientSocket {
   /**
    * Stashes a completion that cannot be handled now, and cancels further reading. `bytes` is the received data, if any.
    */
-  keep(result: number, bytes: Buffer | null, isLast: boolean): void {
+  stash(result: number, bytes: Buffer | null, isLast: boolean): void {
     if (isLast) this.recordLastCompletion();
-    if (bytes !== null) this.kept.push(Buffer.from(bytes));
-    else if (result <= 0 && result !== -ECANCELED && result !== -ENOBUFS) this.keptEnd = result;
+    if (bytes !== null) this.stashed.push(Buffer.from(bytes));
+    else if (result <= 0 && result !== -ECANCELED && result !== -ENOBUFS) this.stashedEnd = result;
     this.cancel();
   }
 
   /** Delivers the input that `stash` has stored, and resumes reading. */
   catchUp(): void {
-    this.passKept();
-    if (this.keptEnd !== null && !this.isDetached) this.end(this.keptEnd);
+    this.deliverStashed();
+    if (this.stashedEnd !== null && !this.isDetached) this.end(this.stashedEnd);
     this.continueReading();
   }
 
-  private passKept(): void {
-    while (this.kept.length > 0 && !this.isDetached) {
-      const bytes = this.kept.shift()!;
+  private deliverStashed(): void {
+    while (this.stashed.length > 0 && !this.isDetached) {
+      const bytes = this.stashed.shift()!;
       this.isPaused = !this.sink!.onBytes(bytes, 0, bytes.length, 0);
     }
   }
@@ -211,8 +211,8 @@ export class UringSocket extends ClientSocket {
   }
 
   private continueReading(): void {
-    this.queue.makeRoom(0);
-    if (this.reading !== NONE || this.isPaused || this.hasEnded || this.isDetached || this.kept.length > 0) return;
+    this.queue.ensureCapacity(0);
+    if (this.reading !== NONE || this.isPaused || this.hasEnded || this.isDetached || this.stashed.length > 0) return;
     this.reading = this.directReadsLeft > 0 ? OPERATION.awaitInput : OPERATION.receive;
     this.queue.read(this, this.reading);
   }
@@ -230,13 +230,13 @@ export class UringSocket extends ClientSocket {
   }
 
   override readNow(buf: Buffer): number {
-    this.queue.keepArrivals();
-    if (this.kept.length === 0) return this.reading === OPERATION.receive ? 0 : super.readNow(buf);
+    this.queue.stashArrivals();
+    if (this.stashed.length === 0) return this.reading === OPERATION.receive ? 0 : super.readNow(buf);
     let end = 0;
-    while (this.kept.length > 0 && end < buf.length) {
-      const bytes = this.kept.shift()!;
+    while (this.stashed.length > 0 && end < buf.length) {
+      const bytes = this.stashed.shift()!;
       const copied = bytes.copy(buf, end);
-      if (copied < bytes.length) this.kept.unshift(bytes.subarray(copied));
+      if (copied < bytes.length) this.stashed.unshift(bytes.subarray(copied));
       end += copied;
     }
     return end;
@@ -246,10 +246,10 @@ export class UringSocket extends ClientSocket {
 
   override release(): ReleasedSocket {
     this.cancel();
-    this.queue.keepArrivals();
-    while (this.reading !== NONE) this.queue.keepArrivals(true);
+    this.queue.stashArrivals();
+    while (this.reading !== NONE) this.queue.stashArrivals(true);
     this.detach();
-    const input = this.kept.splice(0);
+    const input = this.stashed.splice(0);
     return { handle: super.release().handle, input };
   }
 

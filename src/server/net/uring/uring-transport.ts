@@ -25,7 +25,7 @@ import { OPERATION, UringQueue } from './uring-queue.ts';
 import { UringSocket } from './uring-socket.ts';
 
 /** The thread keeps waiting in the ring as long as requests arrive within this time of each other. */
-const STAY_MS = 1;
+const RING_WAIT_MS = 1;
 
 /**
  * The io_uring Transport of one worker, with its own ring. The constructor throws NoUringError if io_uring cannot be
@@ -36,7 +36,7 @@ export class UringTransport implements Transport {
   waits = 0;
   listener = NO_TURN_LISTENER;
   private readonly host: Host;
-  private readonly ofNode: Transport;
+  private readonly nodeTransport: Transport;
   private readonly ring = new IoUring();
   private readonly queue: UringQueue;
   private readonly signal: Socket;
@@ -46,8 +46,8 @@ export class UringTransport implements Transport {
   private waitedInRingMs = 0;
   /** True during a poll cycle, and while one is scheduled. */
   private isAwake = false;
-  private isVisiting = false;
-  private stays = false;
+  private isInPollCycle = false;
+  private waitsInRing = false;
   private mustYield = false;
   private hasTimer = false;
   private watchesEventLoop = false;
@@ -56,12 +56,12 @@ export class UringTransport implements Transport {
   private sleepsSinceMs = Number.NEGATIVE_INFINITY;
 
   /** `nodeTransport` serves the node:tls sockets. Throws NoUringError. */
-  constructor(host: Host, ofNode: Transport) {
+  constructor(host: Host, nodeTransport: Transport) {
     this.host = host;
-    this.ofNode = ofNode;
+    this.nodeTransport = nodeTransport;
     this.eventLoopFd = this.ring.system.eventLoopFd();
     this.queue = new UringQueue(this.ring, ReadBuffer.get(), {
-      onWork: () => this.scheduleVisit(),
+      onWork: () => this.schedulePollCycle(),
       yieldToLoop: () => this.yieldToLoop(),
       onLaterInput: () => this.listener.endTurn(),
       onOwnCompletion: (operation) => this.onOwnCompletion(operation),
@@ -97,7 +97,7 @@ export class UringTransport implements Transport {
   }
 
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
-    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.ofNode.adopt(socket, makeSink);
+    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.nodeTransport.adopt(socket, makeSink);
     const adopted = new UringSocket(socket, this.queue);
     watchForClose(this.host, socket, (adopted.sink = makeSink(adopted)));
     adopted.resume();
@@ -105,8 +105,8 @@ export class UringTransport implements Transport {
 
   afterTurn(run: () => void): void {
     this.tasks.add(run);
-    if (!this.isVisiting) this.mustYield = true;
-    this.scheduleVisit();
+    if (!this.isInPollCycle) this.mustYield = true;
+    this.schedulePollCycle();
   }
 
   flush(): void {
@@ -124,18 +124,18 @@ export class UringTransport implements Transport {
 
   // ---- poll cycles
 
-  private scheduleVisit(): void {
+  private schedulePollCycle(): void {
     if (this.isAwake) return;
     this.isAwake = true;
-    this.host.soon(this.visit);
+    this.host.soon(this.runPollCycle);
   }
 
   private onSignal(): boolean {
     if (this.isAwake) return true;
     this.isAwake = true;
     this.sleepMeter.wake();
-    this.stays = this.host.clock.uptimeMs() - this.sleepsSinceMs < STAY_MS;
-    this.visit();
+    this.waitsInRing = this.host.clock.uptimeMs() - this.sleepsSinceMs < RING_WAIT_MS;
+    this.runPollCycle();
     return true;
   }
 
@@ -144,31 +144,31 @@ export class UringTransport implements Transport {
     if (operation === OPERATION.eventLoop) this.watchesEventLoop = false;
     else {
       this.hasTimer = false;
-      this.stays = this.hadInput;
+      this.waitsInRing = this.hadInput;
     }
   }
 
-  private readonly visit = (): void => {
-    this.isVisiting = true;
+  private readonly runPollCycle = (): void => {
+    this.isInPollCycle = true;
     this.ring.signals = false;
     do this.turn();
-    while (this.stays && !this.mustYield);
-    if (!this.stays && this.watchesEventLoop) this.queue.cancel(0, OPERATION.eventLoop);
+    while (this.waitsInRing && !this.mustYield);
+    if (!this.waitsInRing && this.watchesEventLoop) this.queue.cancel(0, OPERATION.eventLoop);
     this.queue.submit();
-    this.isVisiting = this.isAwake = this.mustYield = false;
-    if (this.stays) return this.scheduleVisit();
+    this.isInPollCycle = this.isAwake = this.mustYield = false;
+    if (this.waitsInRing) return this.schedulePollCycle();
     this.ring.signals = true;
     this.sleepsSinceMs = this.host.clock.uptimeMs();
     if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty)
       return this.sleepMeter.sleep();
     // If input has already arrived again, the load is high enough to wait in the ring.
-    this.stays = this.queue.hasArrivals;
-    this.scheduleVisit();
+    this.waitsInRing = this.queue.hasArrivals;
+    this.schedulePollCycle();
   };
 
   private turn(): void {
     const { queue } = this;
-    if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
+    if (this.waitsInRing && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
     // A single reply is submitted by the same system call that waits for the next request. Several sends are submitted
     // separately, because their time would otherwise count as waiting.
     if (queue.sends > 1 || !this.mayWait || this.ring.hasCompletions) queue.submit();
@@ -184,7 +184,7 @@ export class UringTransport implements Transport {
   }
 
   private get mayWait(): boolean {
-    return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.isEmpty;
+    return this.waitsInRing && !this.queue.hasArrivals && !this.mustYield && this.tasks.isEmpty;
   }
 
   /** Queues the two operations that end a poll cycle: the timer, and the poll on the event loop's descriptor. */
@@ -192,7 +192,7 @@ export class UringTransport implements Transport {
     if (!this.hasTimer) {
       this.hasTimer = true;
       this.hadInput = false;
-      this.queue.awaitTime(STAY_MS * 1000);
+      this.queue.awaitTime(RING_WAIT_MS * 1000);
     }
     if (!this.watchesEventLoop) {
       this.watchesEventLoop = true;

@@ -21,7 +21,7 @@ import type { KnownCommand, ScriptHost } from '../../../engine/scripting/engine.
 import { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { countsFromNow } from './redis-records.ts';
+import { hasRelativeTtl } from './redis-records.ts';
 
 /** Commands whose replies have no defined order. Redis before version 7 sorted these replies for scripts. */
 const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smembers', 'hkeys', 'hvals', 'keys']);
@@ -96,9 +96,9 @@ export class RecordedScripts implements ScriptHost {
     const command = this.session.server.commands.lookup(args);
     const name = command === null ? '' : command.fullName;
     const start = reply.pos;
-    this.executor.ctx.nowMs = countsFromNow(name, args) ? this.nowMs() : 0;
+    this.executor.ctx.nowMs = hasRelativeTtl(name, args) ? this.nowMs() : 0;
     if (!this.scripts.call(args, reply)) return false;
-    if (SORTED.has(name) && !reply.isCut) sortBulkStrings(reply, start);
+    if (SORTED.has(name) && !reply.isTruncated) sortBulkStrings(reply, start);
     return true;
   }
 

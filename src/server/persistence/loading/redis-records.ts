@@ -154,7 +154,7 @@ class RecordLoad {
     }
     const error = this.applier.route(command, args, db, ANY_SHARD);
     if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
-    const relative = countsFromNow(command.fullName, args);
+    const relative = hasRelativeTtl(command.fullName, args);
     if (relative) executor.clockMs = nowMs();
     if (this.applier.apply(command, args, db, reply, access.stateBits(), FIRST_ATTEMPT) !== DONE) return false;
     if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
@@ -219,7 +219,7 @@ export function loadableCommand(path: string, offset: number, args: Args, comman
 }
 
 /** Returns true if the record has a relative time to live. */
-export function countsFromNow(name: string, args: Args): boolean {
+export function hasRelativeTtl(name: string, args: Args): boolean {
   switch (name) {
     case 'expire':
     case 'pexpire':

@@ -40,7 +40,7 @@ export class UnknownTypes {
   }
 
   /** Logs a key that was skipped while loading an RDB file. */
-  readonly markKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
+  readonly logSkippedKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
 
   /** Returns true if the record must be skipped, and logs its key. `command` is null for an unknown command. */
   skipsRecord(command: Command | null, args: Args, db: number): boolean {

@@ -204,7 +204,7 @@ export class WorkerLoader {
       progress,
       library,
       refusesNewerVersions: unknownTypes.refusesNewerVersions,
-      ...(unknownTypes.areSkipped && { skipKey: unknownTypes.markKey }),
+      ...(unknownTypes.areSkipped && { skipKey: unknownTypes.logSkippedKey }),
     };
   }
 

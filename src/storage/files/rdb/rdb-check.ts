@@ -1,6 +1,6 @@
 /** Verifies the EOF opcode and the checksum of an RDB file, without parsing its entries. */
 
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { DamageError } from '../damage.ts';

@@ -1,6 +1,6 @@
 /** Reads an RDB file in chunks. */
 
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 

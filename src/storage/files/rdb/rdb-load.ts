@@ -5,7 +5,7 @@
  */
 
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';
@@ -294,7 +294,7 @@ class RdbLoad extends RdbWalk {
       if (at + length > end) break;
       pos = at + length;
       const shard = shardOfSlot[slotOf(buf, keyStart, keyEnd)];
-      plan.met[shard] = 1;
+      plan.seenShards[shard] = 1;
       const batch = batches[shard];
       if (batch === null) continue;
       reader.pos = pos;
@@ -358,7 +358,7 @@ class RdbLoad extends RdbWalk {
     if (this.key.length < length) this.key = newBuffer(length * 2);
     reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
     const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
-    this.plan.met[shard] = 1;
+    this.plan.seenShards[shard] = 1;
     this.plan.record(1);
     const expired = this.expiry !== NO_EXPIRY && this.expiry <= deps.nowMs;
     if (expired && deps.owns(shard)) this.expired++;

@@ -4,7 +4,7 @@
  */
 
 import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { DamageError } from '../damage.ts';
 import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 

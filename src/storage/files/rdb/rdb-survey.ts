@@ -37,7 +37,7 @@ export function* surveyRdb(files: Files, path: string, validator: ValueValidator
     for (let entries = 1; !survey.next(); entries++) if (entries % ENTRIES_PER_STEP === 0) yield;
     const { keys, expiries, libraries } = survey;
     const { version, offset } = reader;
-    const met = survey.databasesMet;
+    const met = survey.databasesSeen;
     const databasesNeeded = Math.max(0, ...met) + 1;
     return { version, keys, expiries, libraries, databases: met.size, databasesNeeded, endOffset: offset };
   } catch (error) {
@@ -51,7 +51,7 @@ export function* surveyRdb(files: Files, path: string, validator: ValueValidator
 class Survey extends RdbWalk {
   keys = 0;
   expiries = 0;
-  readonly databasesMet = new Set<number>();
+  readonly databasesSeen = new Set<number>();
   private readonly validator: ValueValidator;
 
   constructor(reader: RdbFileReader, validator: ValueValidator) {
@@ -63,6 +63,6 @@ class Survey extends RdbWalk {
     this.validator(rdbType, this.reader);
     this.keys++;
     if (this.expiry !== NO_EXPIRY) this.expiries++;
-    this.databasesMet.add(this.db);
+    this.databasesSeen.add(this.db);
   }
 }

@@ -10,8 +10,8 @@ import { FIRST_OPCODE, RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../../keyspace/rd
 import {
   ADVICE_FOR_MODULES,
   moduleName,
-  refuseOpcode,
-  refuseRdbType,
+  throwUnknownOpcode,
+  throwUnknownRdbType,
   UnknownRdbError,
 } from '../../keyspace/rdb/rdb-unknown.ts';
 import type { RdbInput } from './rdb-input.ts';
@@ -91,7 +91,7 @@ export abstract class RdbWalk {
     const bytes = reader.sEnd - reader.sStart;
     if (!isKnownRdbType(rdbType, reader)) {
       const key = reader.sBuf.toString('latin1', reader.sStart, reader.sStart + Math.min(bytes, MAX_SKIPPED_KEY_BYTES));
-      if (this.skipKey === null || !isForeignRdbType(rdbType, reader)) refuseRdbType(rdbType, reader, key);
+      if (this.skipKey === null || !isForeignRdbType(rdbType, reader)) throwUnknownRdbType(rdbType, reader, key);
       this.skipKey({ db, key, type: skipForeignValue(rdbType, reader) });
       return;
     }
@@ -150,7 +150,7 @@ export abstract class RdbWalk {
         skipModuleParts(reader);
         return false;
       case RDB_OPCODE.hashTemplate:
-        if (reader.isValkey) refuseOpcode(code);
+        if (reader.isValkey) throwUnknownOpcode(code);
         readHashTemplate(reader);
         return false;
       case RDB_OPCODE.keyMetaOrSlotImport:
@@ -158,7 +158,7 @@ export abstract class RdbWalk {
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
     // An unknown opcode is not followed by a key, so trying to read one would make an intact file look corrupt.
-    if (code >= FIRST_OPCODE && !isKnownRdbType(code, reader)) refuseOpcode(code);
+    if (code >= FIRST_OPCODE && !isKnownRdbType(code, reader)) throwUnknownOpcode(code);
     this.readEntry(rdbTypeOf(code, reader.isValkey));
     this.expiry = NO_EXPIRY;
     this.idleSeconds = this.frequency = -1;

@@ -4,7 +4,7 @@
  * rewritten to a shorter equivalent.
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { globMatch } from './glob.ts';
 
 const STAR = 0x2a;

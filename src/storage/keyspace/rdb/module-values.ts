@@ -6,7 +6,7 @@
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { DataType, ValueSink } from '../data-type.ts';
@@ -82,6 +82,6 @@ export function* readStringPart(from: RdbReader, maxBytes: number): Generator<vo
  * not support. The reader must be positioned at the start of a part, so that a load can skip the remaining parts and
  * omit the key.
  */
-export function refuseModuleValue(id: bigint, what: string): never {
+export function throwUnsupportedModuleValue(id: bigint, what: string): never {
   throw new ForeignValueError(moduleName(id), what);
 }

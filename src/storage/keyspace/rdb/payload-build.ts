@@ -36,7 +36,7 @@ export class PayloadBuild {
   readonly source: ValueSource | null;
   isDone = false;
   /** True if the checksum is correct or absent. Otherwise the payload is not deserialized. */
-  isWhole = false;
+  isChecksumValid = false;
   private outcome: number = READ.ok;
   private isTaken = false;
   private readonly steps: Generator<void, void>;
@@ -66,8 +66,8 @@ export class PayloadBuild {
       onPart(at, partEnd);
       yield;
     }
-    this.isWhole = crc.equals(payload, end) || hasNoChecksum(payload, payload.length);
-    if (!this.isWhole) return;
+    this.isChecksumValid = crc.equals(payload, end) || hasNoChecksum(payload, payload.length);
+    if (!this.isChecksumValid) return;
     const type = payloadType(payload, 0, payload.length);
     this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
   }

@@ -84,7 +84,7 @@ export function* readHashFields(
   rdbType: number,
   from: RdbReader,
   reserve: (bytes: number) => void,
-  made: () => void,
+  onRootChanged: () => void,
 ): Generator<void> {
   const { hashes } = ks.values;
   const earliest = rdbType === RDB_TYPE.hashWithExpiries ? from.millis() : 1;
@@ -96,7 +96,7 @@ export function* readHashFields(
     try {
       readPairs(ks, from, 1, rdbType, earliest, reserve);
     } finally {
-      made();
+      onRootChanged();
     }
     const { root, encoding } = hashes;
     yield;

@@ -4,7 +4,7 @@
  */
 
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
-import { isSoundIntSet } from '../../types/encodings/int-set.ts';
+import { isValidIntSet } from '../../types/encodings/int-set.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import { LIST_ENCODING } from '../../types/lists/list-value.ts';
@@ -27,11 +27,11 @@ export function countOf(from: RdbReader): number {
 }
 
 /** Reads a list, and leaves its root and encoding in the registers of `lists`. */
-export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, reserve: Reserve, made: () => void): void {
+export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, reserve: Reserve, onRootChanged: () => void): void {
   const { lists } = ks.values;
   reserve(0);
   lists.open(lists.quick.create(), LIST_ENCODING.quick);
-  made();
+  onRootChanged();
   switch (rdbType) {
     case RDB_TYPE.list:
       for (let left = countOf(from); left > 0; left--) pushString(ks, from, reserve);
@@ -54,12 +54,12 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, rese
  * Like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened while it is
  * suspended.
  */
-export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
+export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, onRootChanged: () => void): Generator<void> {
   const { lists } = ks.values;
   reserve(0);
   const root = lists.quick.create();
   lists.open(root, LIST_ENCODING.quick);
-  made();
+  onRootChanged();
   for (let left = countOf(from); left > 0; left--) {
     readNode(ks, from, reserve);
     yield;
@@ -68,7 +68,7 @@ export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, 
   if (lists.length() === 0) throw new EmptyValueError();
   reserve(0);
   lists.settleLoaded();
-  made();
+  onRootChanged();
 }
 
 function pushString(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
@@ -100,7 +100,7 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   const { sBuf, sStart, sEnd } = checkedListpack(from);
   reserve(sEnd - sStart);
   // Skip empty nodes, which old servers have written.
-  if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
+  if (!new CompactWalk().readFirst(sBuf, sStart)) return;
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
 }
 
@@ -114,7 +114,7 @@ export function readRdbSet(
   from: RdbReader,
   keepsForm: boolean,
   reserve: Reserve,
-  made: () => void,
+  onRootChanged: () => void,
 ): void {
   const { sets } = ks.values;
   reserve(0);
@@ -126,28 +126,28 @@ export function readRdbSet(
       reserve((sEnd - sStart) * 2);
       if (i === 0 && keepsForm && count > ks.values.limits.setMaxListpackEntries) sets.createIn(SET_ENCODING.table);
       else if (i === 0) sets.create(sBuf, sStart, sEnd, count);
-      if (i === 0) made();
-      addMember(ks, sBuf, sStart, sEnd, made);
+      if (i === 0) onRootChanged();
+      addMember(ks, sBuf, sStart, sEnd, onRootChanged);
     }
     return;
   }
   from.heldString();
   const { sBuf, sStart, sEnd } = from;
   reserve((sEnd - sStart) * 4);
-  if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
-  else readListpack(ks, from, made);
+  if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, onRootChanged);
+  else readListpack(ks, from, onRootChanged);
 }
 
 /** Like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used while it is suspended. */
-export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
+export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, onRootChanged: () => void): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);
   for (let i = 0; i < count; i++) {
     from.string();
     reserve((from.sEnd - from.sStart) * 2);
     if (i === 0) sets.create(from.sBuf, from.sStart, from.sEnd, count);
-    made();
-    addMember(ks, from.sBuf, from.sStart, from.sEnd, made);
+    onRootChanged();
+    addMember(ks, from.sBuf, from.sStart, from.sEnd, onRootChanged);
     const { root, encoding } = sets;
     yield;
     sets.root = root;
@@ -155,25 +155,25 @@ export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve,
   }
 }
 
-function addMember(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+function addMember(ks: Keyspace, buf: Buffer, start: number, end: number, onRootChanged: () => void): void {
   const { sets } = ks.values;
   if (end - start > MAX_SET_MEMBER_BYTES) throw new DamagedRdbError('a member is too long');
   const isNew = sets.add(sets.root, sets.encoding, buf, start, end);
-  made();
+  onRootChanged();
   if (!isNew) throw new DamagedRdbError('duplicate member');
 }
 
-function readIntSet(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+function readIntSet(ks: Keyspace, buf: Buffer, start: number, end: number, onRootChanged: () => void): void {
   const { sets } = ks.values;
-  if (!isSoundIntSet(buf, start, end)) throw new DamagedRdbError('damaged intset');
+  if (!isValidIntSet(buf, start, end)) throw new DamagedRdbError('damaged intset');
   sets.root = sets.integers.createFrom(buf, start, end);
   sets.encoding = SET_ENCODING.integers;
-  made();
+  onRootChanged();
   sets.expectIntegers();
-  made();
+  onRootChanged();
 }
 
-function readListpack(ks: Keyspace, from: RdbReader, made: () => void): void {
+function readListpack(ks: Keyspace, from: RdbReader, onRootChanged: () => void): void {
   const { sets } = ks.values;
   const { sBuf, sStart } = checkedListpack(from);
   const walk = new CompactWalk();
@@ -182,10 +182,10 @@ function readListpack(ks: Keyspace, from: RdbReader, made: () => void): void {
   while (walk.next()) {
     if (!any) {
       sets.create(walk.vBuf, walk.vStart, walk.vEnd, count);
-      made();
+      onRootChanged();
     }
     any = true;
-    addMember(ks, walk.vBuf, walk.vStart, walk.vEnd, made);
+    addMember(ks, walk.vBuf, walk.vStart, walk.vEnd, onRootChanged);
   }
   if (!any) throw new EmptyValueError();
 }

@@ -16,7 +16,7 @@ const MEMBER_AT = 8;
 const PACKED_NODE = 2;
 const INT_SET_HEADER_BYTES = 8;
 /** This count in the header of a compact list means that the number of elements is unknown. */
-const MANY = 65535;
+const UNKNOWN_COUNT = 65535;
 
 /** Writes one list or set at a time: a `begin` method, then its `step` method until that returns false. */
 export class RdbListSetWriter {
@@ -91,7 +91,7 @@ export class RdbListSetWriter {
     // Redis before 7.2 cannot read sets as listpacks.
     const { walk } = this;
     let count = walk.begin(blocks.buf, start);
-    if (count === MANY) for (count = 0; walk.next(); ) count++;
+    if (count === UNKNOWN_COUNT) for (count = 0; walk.next(); ) count++;
     out.length(count);
     for (walk.begin(blocks.buf, start); walk.next(); ) out.string(walk.vBuf, walk.vStart, walk.vEnd);
     return false;

@@ -1,7 +1,7 @@
 /** DUMP payloads: RDB type, value, RDB version (2 bytes), CRC-64 (8 bytes). */
 
 import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { Keyspace } from '../keyspace.ts';
@@ -56,7 +56,7 @@ export function rdbTypeIn(ks: Keyspace, h: number, dialect: Dialect): number {
 
 /** Returns true if bytes[start, end) is a DUMP payload with a valid version and a correct or absent checksum. */
 export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
-  return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
+  return hasPayloadForm(bytes, start, end, minBodyBytes) && hasValidPayloadChecksum(bytes, start, end);
 }
 
 /** Returns true if bytes[start, end) is long enough for a payload, and of a valid version. */
@@ -82,7 +82,7 @@ export function hasNoChecksum(bytes: Buffer, end: number): boolean {
 }
 
 /** Returns true if the payload's checksum is correct or absent. */
-export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
+export function hasValidPayloadChecksum(bytes: Buffer, start: number, end: number): boolean {
   if (hasNoChecksum(bytes, end)) return true;
   crc.reset();
   crc.update(bytes, start, end - 8);

@@ -31,11 +31,11 @@ export function* readRdbStream(
   rdbType: number,
   from: RdbReader,
   reserve: Reserve,
-  made: (root: number) => void,
+  onCreated: (root: number) => void,
 ): Generator<void> {
   reserve(0);
   const root = ks.values.streams.create();
-  made(root);
+  onCreated(root);
   yield* new StreamRead(ks, root, rdbType, from, reserve).run();
 }
 

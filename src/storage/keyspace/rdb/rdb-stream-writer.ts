@@ -4,7 +4,7 @@ import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import {
-  MAX_TIMES,
+  MAX_DELIVERY_COUNT,
   PENDING_CONSUMER,
   PENDING_HIGHS,
   PENDING_MS_LOW,
@@ -177,11 +177,11 @@ export class RdbStreamWriter {
     yield* this.pending(pending, true);
     // Older RDB types require a consumer for every pending entry, so nacked entries are assigned to a placeholder
     // consumer.
-    const keeper = nacked > 0 && this.form !== RDB_TYPE.streamListpacks5 ? this.unusedName(table) : null;
+    const placeholder = nacked > 0 && this.form !== RDB_TYPE.streamListpacks5 ? this.unusedName(table) : null;
     consumers.start(table);
-    out.length(consumers.count + (keeper === null ? 0 : 1));
-    if (keeper !== null) {
-      out.stringText(keeper);
+    out.length(consumers.count + (placeholder === null ? 0 : 1));
+    if (placeholder !== null) {
+      out.stringText(placeholder);
       out.millis(0);
       if (this.form !== RDB_TYPE.streamListpacks2) out.millis(0);
       yield* this.nacked(byTime, nacked);
@@ -287,7 +287,7 @@ export class RdbStreamWriter {
     const isNacked = this.word(PENDING_CONSUMER) === 0;
     out.millis(isNacked ? 0 : (highs & 0xffff) * TWO_32 + (this.word(PENDING_MS_LOW) >>> 0));
     const times = (highs >>> 16) * TWO_32 + (this.word(PENDING_TIMES_LOW) >>> 0);
-    if (times === MAX_TIMES) out.bigLength(MAX_I64);
+    if (times === MAX_DELIVERY_COUNT) out.bigLength(MAX_I64);
     else out.length(times);
   }
 }

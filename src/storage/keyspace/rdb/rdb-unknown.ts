@@ -52,7 +52,7 @@ const keyText = (key: string): string => (key === '' ? '' : ` (key '${key.slice(
  * Throws UnknownRdbError for a value of an unknown RDB type. `from` must be at the start of the value. `key` is the
  * value's key, if known.
  */
-export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
+export function throwUnknownRdbType(rdbType: number, from: RdbReader, key = ''): never {
   const whose = keyText(key);
   if (rdbType === RDB_TYPE.moduleValue) {
     const id = from.bigLength();
@@ -69,7 +69,7 @@ export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never
  * Throws UnknownRdbError for an unknown opcode. Such an opcode cannot be skipped, because the length of its data is
  * unknown.
  */
-export function refuseOpcode(code: number): never {
+export function throwUnknownOpcode(code: number): never {
   throw new UnknownRdbError(`the opcode ${code} is not known`, ADVICE_FOR_OPCODES);
 }
 

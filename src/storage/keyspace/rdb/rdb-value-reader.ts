@@ -7,7 +7,7 @@
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { DataType, Structure, ValueSink } from '../data-type.ts';
-import { dataTypeReading } from '../data-type-table.ts';
+import { dataTypeForRdbType } from '../data-type-table.ts';
 import { TYPE_STRING } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { RDB_TYPE } from './rdb-types.ts';
@@ -106,7 +106,7 @@ export class RdbValueReader implements ValueSink {
       this.type = TYPE_STRING;
       return from.stringInParts((bytes) => this.openBlock(bytes));
     }
-    const parts = this.typeReading(rdbType, from).readInSteps(rdbType, from, this);
+    const parts = this.selectDataType(rdbType, from).readInSteps(rdbType, from, this);
     if (parts !== null) return parts;
     this.readValue(rdbType, from);
     return [];
@@ -135,14 +135,14 @@ export class RdbValueReader implements ValueSink {
   }
 
   private readValue(rdbType: number, from: RdbReader): void {
-    if (rdbType !== RDB_TYPE.string) return this.typeReading(rdbType, from).read(rdbType, from, this);
+    if (rdbType !== RDB_TYPE.string) return this.selectDataType(rdbType, from).read(rdbType, from, this);
     this.type = TYPE_STRING;
     from.string();
     this.reserve(from.sEnd - from.sStart);
   }
 
-  private typeReading(rdbType: number, from: RdbReader): DataType {
-    const type = dataTypeReading(rdbType, from);
+  private selectDataType(rdbType: number, from: RdbReader): DataType {
+    const type = dataTypeForRdbType(rdbType, from);
     this.type = type.id;
     return type;
   }

@@ -10,11 +10,11 @@
  * encoding and data, in 1 to 5 bytes of 7 bits each, the lowest bits last. All of these bytes except the first have
  * their top bit set.
  */
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 
 const HEADER_BYTES = 6;
 const END = 0xff;
-const MANY = 65535;
+const UNKNOWN_COUNT = 65535;
 const STRING_12 = 0xe0;
 const STRING_32 = 0xf0;
 const INT_16 = 0xf1;
@@ -106,20 +106,20 @@ export function sameBytes(a: Buffer, aStart: number, b: Buffer, bStart: number, 
 }
 
 /** Returns true if these bytes are a valid list. Checks every element. */
-export function isSoundCompactList(bytes: Buffer, start: number, end: number): boolean {
+export function isValidCompactList(bytes: Buffer, start: number, end: number): boolean {
   if (end - start < EMPTY_COMPACT_BYTES || bytes.readUInt32LE(start) !== end - start) return false;
   if (bytes[end - 1] !== END) return false;
   const last = end - 1;
   let count = 0;
   let p = start + HEADER_BYTES;
   while (p < last) {
-    const size = soundElement(bytes, p, last);
+    const size = validElementBytes(bytes, p, last);
     if (size === 0) return false;
     p += size;
     count++;
   }
   const expected = bytes.readUInt16LE(start + 4);
-  return p === last && (expected === MANY || expected === count);
+  return p === last && (expected === UNKNOWN_COUNT || expected === count);
 }
 
 /** Returns true if the element at p has a known encoding, and its header ends before `last`. */
@@ -129,7 +129,7 @@ function hasHeader(bytes: Buffer, p: number, last: number): boolean {
 }
 
 /** Returns the size of the element at p, or 0 if it is invalid or does not end before `last`. */
-function soundElement(bytes: Buffer, p: number, last: number): number {
+function validElementBytes(bytes: Buffer, p: number, last: number): number {
   if (!hasHeader(bytes, p, last)) return 0;
   const data = encodedBytes(bytes, p);
   const back = backBytes(data);
@@ -167,7 +167,7 @@ export function withMinimalBackLengths(bytes: Buffer, start: number, end: number
   }
   length += bytes.copy(out, length, copied, end);
   out.writeUInt32LE(length, 0);
-  return isSoundCompactList(out, 0, length) ? out.subarray(0, length) : null;
+  return isValidCompactList(out, 0, length) ? out.subarray(0, length) : null;
 }
 
 /**

@@ -24,7 +24,7 @@ import {
   elementBytes,
   integerOf,
   isShortText,
-  isSoundCompactList,
+  isValidCompactList,
   sameBytes,
   skipElements,
   writeShortText,
@@ -32,7 +32,7 @@ import {
 
 const HEADER_BYTES = 6;
 const END = 0xff;
-const MANY = 65535;
+const UNKNOWN_COUNT = 65535;
 const MAX_LOOP_COPY = 24;
 const TWO_32 = 4294967296;
 
@@ -135,7 +135,7 @@ export class CompactList {
 
   count(h: number): number {
     const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
-    if (count !== MANY) return count;
+    if (count !== UNKNOWN_COUNT) return count;
     let elements = 0;
     for (let at = this.first(h); at !== 0; at = this.next(h, at)) elements++;
     return elements;
@@ -178,7 +178,7 @@ export class CompactList {
   /** Returns the offset of element `index`, counted from the end if negative, or 0 if there is none. */
   seek(h: number, index: number): number {
     const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
-    if (count !== MANY) {
+    if (count !== UNKNOWN_COUNT) {
       if (index >= count || index < -count) return 0;
       if (index >= 0 && index > count >> 1) index -= count;
       else if (index < 0 && -index > (count >> 1) + 1) index += count;
@@ -380,7 +380,7 @@ export class CompactList {
     view.setUint32(base, total + length + 2, true);
     writeShortText(view, p, bytes, start, end);
     const count = view.getUint16(base + 4, true);
-    if (count !== MANY) view.setUint16(base + 4, count + 1, true);
+    if (count !== UNKNOWN_COUNT) view.setUint16(base + 4, count + 1, true);
     return true;
   }
 
@@ -440,7 +440,7 @@ export class CompactList {
       removed++;
     }
     if (removed === 0) return h;
-    const many = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(base + 4, true) === MANY;
+    const many = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(base + 4, true) === UNKNOWN_COUNT;
     this.arena.willChange(h);
     this.close(h, at, p - base - at);
     if (many) this.recount(h);
@@ -496,11 +496,11 @@ export class CompactList {
 
   /** Reallocates a list to a smaller block if it uses less than about half of its block. Returns the list. */
   protected shrunk(h: number): number {
-    return (this.lead + this.bytes(h)) * 2 + 64 > this.arena.blockBytes(h) ? h : this.cut(h);
+    return (this.lead + this.bytes(h)) * 2 + 64 > this.arena.blockBytes(h) ? h : this.shrinkToFit(h);
   }
 
   /** Reallocates a list to a block that just fits it, if memory is available. Returns the list. */
-  cut(h: number): number {
+  shrinkToFit(h: number): number {
     const arena = this.arena;
     const bytes = this.lead + this.bytes(h);
     if (!arena.reserve(bytes)) return h;
@@ -521,14 +521,14 @@ export class CompactList {
     const view = this.arena.view[h >>> SEGMENT_SHIFT];
     const at = this.base(h) + 4;
     const count = view.getUint16(at, true);
-    if (count !== MANY) view.setUint16(at, Math.min(count + change, MANY), true);
+    if (count !== UNKNOWN_COUNT) view.setUint16(at, Math.min(count + change, UNKNOWN_COUNT), true);
   }
 
   protected recount(h: number): void {
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
     const base = this.base(h);
     let count = 0;
-    for (let p = base + HEADER_BYTES; u8[p] !== END && count < MANY; p += elementBytes(u8, p)) count++;
+    for (let p = base + HEADER_BYTES; u8[p] !== END && count < UNKNOWN_COUNT; p += elementBytes(u8, p)) count++;
     this.arena.view[h >>> SEGMENT_SHIFT].setUint16(base + 4, count, true);
   }
 
@@ -707,7 +707,7 @@ export class CompactList {
     const bytes = this.bytes(h);
     if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
     const base = this.base(h);
-    if (!isSoundCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes))
+    if (!isValidCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes))
       throw new Error('compact list: damaged');
   }
 }

@@ -29,7 +29,7 @@ export class CompactWalk {
   }
 
   /** Begins with the list at buf[start] and reads its first element. Returns false if the list is empty. */
-  beginsWithOne(buf: Buffer, start: number): boolean {
+  readFirst(buf: Buffer, start: number): boolean {
     this.begin(buf, start);
     return this.next();
   }

@@ -320,12 +320,12 @@ export class IntSet {
     if (bytes > this.arena.blockBytes(h)) throw new Error('int set: longer than its block');
     const base = (h & OFFSET_MASK) << 4;
     const buf = this.arena.buf[h >>> SEGMENT_SHIFT];
-    if (this.count(h) > 0 && !isSoundIntSet(buf, base, base + bytes)) throw new Error('int set: damaged');
+    if (this.count(h) > 0 && !isValidIntSet(buf, base, base + bytes)) throw new Error('int set: damaged');
   }
 }
 
 /** Returns true if these bytes are a valid set that is not empty. */
-export function isSoundIntSet(bytes: Buffer, start: number, end: number): boolean {
+export function isValidIntSet(bytes: Buffer, start: number, end: number): boolean {
   if (end - start < HEADER_BYTES) return false;
   const width = bytes.readUInt32LE(start);
   const count = bytes.readUInt32LE(start + 4);

@@ -3,7 +3,7 @@
  * before the bytes are known to exist.
  */
 
-import { newBuffer, newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer, newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
 

@@ -7,7 +7,7 @@
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { Crc64 } from './crc64.ts';
 import { isWorthCompressing, lzfCompress } from './lzf.ts';

@@ -12,7 +12,7 @@ import { DamagedRdbError } from './rdb-reader.ts';
 const END = 0xff;
 const LONG = 0xfe;
 const ZIPLIST_HEADER = 10;
-const MANY = 0xffff;
+const UNKNOWN_COUNT = 0xffff;
 
 /** Iterates once over a ziplist or zipmap. `next` fills vBuf, vStart and vEnd. */
 export class ZipWalk {
@@ -92,8 +92,8 @@ export class ZipWalk {
     const { buf, start } = this;
     const last = buf.readUInt32LE(start + 4);
     const count = buf.readUInt16LE(start + 8);
-    const isSound = start + last === this.pos - this.lastBytes && (count === MANY || count === this.taken);
-    if (!isSound) throw new DamagedRdbError('damaged ziplist');
+    const isValid = start + last === this.pos - this.lastBytes && (count === UNKNOWN_COUNT || count === this.taken);
+    if (!isValid) throw new DamagedRdbError('damaged ziplist');
   }
 
   private listElement(): void {

@@ -25,7 +25,7 @@ export class GeoPolygon {
   }
 
   /** Returns the spherical centroid of the vertices, from which distances are measured. */
-  middle(): [longitude: number, latitude: number] {
+  centroid(): [longitude: number, latitude: number] {
     let [x, y, z] = [0, 0, 0];
     for (let i = 0; i < this.vertices.length; i += 2) {
       const longitude = this.vertices[i] * RADIANS;

@@ -153,13 +153,13 @@ export class HashFields {
     vStart: number,
     vEnd: number,
     given: number,
-    keeps: boolean,
+    keepsExpiry: boolean,
   ): number {
     const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
-    if ((keeps || !has) && this.overwrite(entry, vBuf, vStart, vEnd, given)) return entry;
-    const expiry = keeps ? this.expiryOf(entry) : NO_FIELD_EXPIRY;
+    if ((keepsExpiry || !has) && this.overwrite(entry, vBuf, vStart, vEnd, given)) return entry;
+    const expiry = keepsExpiry ? this.expiryOf(entry) : NO_FIELD_EXPIRY;
     this.loadField(entry);
     const next = this.newEntry(i32[w], this.fBuf, this.fStart, this.fEnd, vBuf, vStart, vEnd, expiry, given);
     this.table.replace(table, i32[w], entry, next);

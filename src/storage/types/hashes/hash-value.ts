@@ -363,7 +363,7 @@ export class Hashes implements ValueKind {
     vStart: number,
     vEnd: number,
     given = 0,
-    keeps = false,
+    keepsExpiry = false,
   ): boolean {
     if (this.encoding === LIST) {
       const longest = this.limits.hashMaxListpackValue;
@@ -372,7 +372,7 @@ export class Hashes implements ValueKind {
       }
       this.toTable();
     }
-    return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, given, keeps);
+    return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, given, keepsExpiry);
   }
 
   private setInList(fBuf: Buffer, fStart: number, fEnd: number, vBuf: Buffer, vStart: number, vEnd: number): boolean {
@@ -415,7 +415,7 @@ export class Hashes implements ValueKind {
     vStart: number,
     vEnd: number,
     given: number,
-    keeps: boolean,
+    keepsExpiry: boolean,
   ): boolean {
     const { fields } = this;
     const isTimed = this.encoding === TIMED;
@@ -427,7 +427,7 @@ export class Hashes implements ValueKind {
     }
     const lapsed = isTimed && this.isLapsed(entry);
     const heap = isTimed ? this.word(this.root, WORD_HEAP) : 0;
-    fields.setValue(table, heap, entry, vBuf, vStart, vEnd, given, keeps && !lapsed);
+    fields.setValue(table, heap, entry, vBuf, vStart, vEnd, given, keepsExpiry && !lapsed);
     return lapsed;
   }
 

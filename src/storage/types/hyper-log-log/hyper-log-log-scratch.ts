@@ -2,7 +2,7 @@
 import {
   DENSE_BYTES,
   denseRegister,
-  forgetCardinality,
+  invalidateCachedCardinality,
   HEADER_BYTES,
   HLL_ENCODING,
   isDense,
@@ -89,7 +89,7 @@ export class HyperLogLogScratch {
     this.length = DENSE_BYTES;
   }
 
-  forgetCardinality(): void {
-    forgetCardinality(this.buf, 0);
+  invalidateCachedCardinality(): void {
+    invalidateCachedCardinality(this.buf, 0);
   }
 }

@@ -71,7 +71,7 @@ export class RunWalk {
   }
 
   /** Returns true if the runs cover exactly all registers. Call it after `next` returned false. */
-  isWhole(): boolean {
+  isComplete(): boolean {
     return this.at === this.end && this.first === REGISTERS;
   }
 }
@@ -82,7 +82,7 @@ const walk = reused(new RunWalk());
 export function addSparse(histogram: HeightHistogram, buf: Buffer, start: number, end: number): boolean {
   walk.start(buf, start, end);
   while (walk.next()) histogram.registers[walk.height] += walk.length;
-  return walk.isWhole();
+  return walk.isComplete();
 }
 
 /**

@@ -66,7 +66,7 @@ export class HyperLogLogUnion {
         counts[height]++;
       }
     }
-    return walk.isWhole();
+    return walk.isComplete();
   }
 
   /** Adds the dense value that begins at buf[start]. `view` covers the same memory with the same offsets. */

@@ -78,13 +78,13 @@ export function setEncoding(bytes: Buffer, start: number, encoding: number): voi
 }
 
 /** Returns the cardinality that is cached in the header, or -1 if the cache is invalid. */
-export function rememberedCardinality(bytes: Buffer, start: number): number {
+export function cachedCardinality(bytes: Buffer, start: number): number {
   if ((bytes[start + UNKNOWN_AT] & UNKNOWN) !== 0) return -1;
   return bytes.readUInt32LE(start + CARDINALITY_AT + 4) * TWO_32 + bytes.readUInt32LE(start + CARDINALITY_AT);
 }
 
 /** Invalidates the cardinality that is cached in the header. Call it when a register changes. */
-export function forgetCardinality(bytes: Buffer, start: number): void {
+export function invalidateCachedCardinality(bytes: Buffer, start: number): void {
   bytes[start + UNKNOWN_AT] |= UNKNOWN;
 }
 

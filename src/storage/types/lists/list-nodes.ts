@@ -21,7 +21,7 @@ export const LIST_NODE_LEAD_BYTES = 12;
 const LEAD_BYTES = LIST_NODE_LEAD_BYTES;
 const FIRST_OFFSET = 6;
 const END = 0xff;
-const MANY = 65535;
+const UNKNOWN_COUNT = 65535;
 
 /**
  * A CompactList whose handles are quicklist nodes. It does not maintain the links between nodes: if a method returns a
@@ -53,7 +53,7 @@ export class ListNodes extends CompactList {
     const view = arena.view[h >>> SEGMENT_SHIFT];
     const base = this.base(h);
     const elements = view.getUint16(base + 4, true);
-    if (elements === MANY || count >= elements) return super.remove(h, at, count);
+    if (elements === UNKNOWN_COUNT || count >= elements) return super.remove(h, at, count);
     const u8 = arena.u8[h >>> SEGMENT_SHIFT];
     let p = base + at;
     let removed = 0;

@@ -122,10 +122,10 @@ export class Lists implements ValueKind {
    * Frees the excess capacity that `create` allocated, which remains if integers were encoded more compactly than
    * estimated. Call it after all elements were added to a new list.
    */
-  cutNew(): void {
+  shrinkNew(): void {
     const { root, compact } = this;
     if (this.encoding !== COMPACT || compact.bytes(root) * NEW_LIST_SLACK > this.arena.blockBytes(root)) return;
-    this.root = compact.cut(root);
+    this.root = compact.shrinkToFit(root);
   }
 
   /** Returns the bytes that an element needs in a compact list. */

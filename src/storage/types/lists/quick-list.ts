@@ -151,7 +151,7 @@ export class QuickList {
   }
 
   /** Returns true if a node has space for one more element of `bytes` bytes. */
-  private takes(node: number, bytes: number): boolean {
+  private hasSpaceFor(node: number, bytes: number): boolean {
     const { nodes } = this;
     const limit = this.limits.listMaxListpackSize;
     const all = nodes.bytes(node) + bytes + elementOverhead(bytes) + NODE_LEAD_BYTES;
@@ -222,7 +222,7 @@ export class QuickList {
   push(root: number, atFront: boolean, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
     const node = atFront ? this.first(root) : this.last(root);
-    if (node !== 0 && this.takes(node, end - start)) {
+    if (node !== 0 && this.hasSpaceFor(node, end - start)) {
       const grown = atFront ? nodes.prepend(node, buf, start, end) : nodes.append(node, buf, start, end);
       this.moved(root, node, grown);
     } else {
@@ -236,14 +236,14 @@ export class QuickList {
     const { nodes } = this;
     const bytes = end - start;
     this.changeCount(root, 1);
-    if (this.takes(node, bytes)) {
+    if (this.hasSpaceFor(node, bytes)) {
       this.moved(root, node, nodes.insert(node, after ? nodes.next(node, at) : at, buf, start, end));
       return;
     }
     const isEdge = after ? nodes.next(node, at) === 0 : at === FIRST_OFFSET;
     if (!isEdge) return this.insertSplitting(root, node, after ? nodes.next(node, at) : at, after, buf, start, end);
     const neighbour = after ? this.next(node) : this.prev(node);
-    if (neighbour !== 0 && this.takes(neighbour, bytes)) {
+    if (neighbour !== 0 && this.hasSpaceFor(neighbour, bytes)) {
       const grown = after ? nodes.prepend(neighbour, buf, start, end) : nodes.append(neighbour, buf, start, end);
       this.moved(root, neighbour, grown);
     } else {
@@ -271,7 +271,7 @@ export class QuickList {
     this.link(root, head, tail);
     const half = toTail ? tail : head;
     let centre = half;
-    if (this.takes(half, end - start)) {
+    if (this.hasSpaceFor(half, end - start)) {
       centre = toTail ? nodes.prepend(half, buf, start, end) : nodes.append(half, buf, start, end);
       this.moved(root, half, centre);
     } else {

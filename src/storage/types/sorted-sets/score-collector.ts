@@ -10,7 +10,7 @@
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import { newArray, newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newArray, newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { type CompareTied, sortIndexes } from './index-sort.ts';
 import { compareBytes } from './score-range.ts';

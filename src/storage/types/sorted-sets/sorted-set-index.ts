@@ -29,7 +29,7 @@ export const MAX_MEMBER_BYTES = 0xfffffe;
 /** What `compare` compares entries with: a member, or the position before or after all members of the same score. */
 const PROBE_BYTES = 0;
 const PROBE_BEFORE_ALL = 1;
-const PROBE_BEHIND_ALL = -1;
+const PROBE_AFTER_ALL = -1;
 
 /** Operates on any large sorted set of one arena; a set is identified by its root. Ranks are 0-based. */
 export class SortedSetIndex implements TieBreak {
@@ -177,14 +177,14 @@ export class SortedSetIndex implements TieBreak {
   /** Counts the elements before a range of scores. */
   countBelow(root: number, range: ScoreRange): number {
     if (range.min === Number.NEGATIVE_INFINITY && !range.minExcluded) return 0;
-    this.probe = range.minExcluded ? PROBE_BEHIND_ALL : PROBE_BEFORE_ALL;
+    this.probe = range.minExcluded ? PROBE_AFTER_ALL : PROBE_BEFORE_ALL;
     return this.rankAt(root, range.min, false);
   }
 
   /** Counts the elements before the end of a range of scores. */
   countUpTo(root: number, range: ScoreRange): number {
     if (range.max === Number.POSITIVE_INFINITY && !range.maxExcluded) return this.count(root);
-    this.probe = range.maxExcluded ? PROBE_BEFORE_ALL : PROBE_BEHIND_ALL;
+    this.probe = range.maxExcluded ? PROBE_BEFORE_ALL : PROBE_AFTER_ALL;
     return this.rankAt(root, range.max, false);
   }
 
@@ -290,7 +290,7 @@ export class SortedSetIndex implements TieBreak {
         this.table.replace(table, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
       return entry;
     };
-    return mover.inTurn(
+    return mover.inSequence(
       () => mover.moveTree(this.tree, mover.moveAt(root, 1), moveEntry),
       () => mover.moveTable(this.table, table),
     );

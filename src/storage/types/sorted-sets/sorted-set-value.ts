@@ -30,7 +30,7 @@ const MAX_INITIAL_LIST_BYTES = 16 * 1024;
 /**
  * The minimum number of removed elements for which `removeRangeByCopy` is used. Fewer are always removed one by one.
  */
-const LEFT_BEHIND = 1024;
+const MIN_REMOVED_FOR_COPY = 1024;
 /** Copying an element takes this many times as long as removing one. */
 const COPY_COST = 2;
 /** An upper bound on the size of one block of a large set, whose members can be up to 16 MiB long. */
@@ -147,7 +147,7 @@ export class SortedSets implements ValueKind {
       const n = order[i];
       this.append(bytes, starts[n], starts[n] + lengths[n], scores[n]);
     }
-    if (isSmall) this.root = list.cut(this.root);
+    if (isSmall) this.root = list.shrinkToFit(this.root);
   }
 
   /**
@@ -317,9 +317,9 @@ export class SortedSets implements ValueKind {
    * `encoding`. The caller must drop the old set. Returns false, and changes nothing, if copying would not be faster or
    * there is no memory for it.
    */
-  leaveBehind(root: number, encoding: number, rank: number, count: number): boolean {
+  removeRangeByCopy(root: number, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
-    if (encoding === LIST || count < LEFT_BEHIND || rest * COPY_COST > count) return false;
+    if (encoding === LIST || count < MIN_REMOVED_FOR_COPY || rest * COPY_COST > count) return false;
     const { index, arena } = this;
     const end = rank + count;
     const bytes = this.memberBytesOf(root, 0, rank) + this.memberBytesOf(root, end, rest - rank);

@@ -22,7 +22,7 @@ const TWO_32 = 4294967296;
 const TWO_48 = 2 ** 48;
 const MAX_48 = TWO_48 - 1;
 /** The maximum stored delivery count. It represents 2^63 - 1, the maximum delivery count in Redis. */
-export const MAX_TIMES = MAX_48;
+export const MAX_DELIVERY_COUNT = MAX_48;
 
 /** Reads and writes the fields of pending entry blocks. It neither allocates blocks nor calls willChange. */
 export class PendingEntries {

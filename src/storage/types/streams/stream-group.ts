@@ -419,7 +419,7 @@ export class StreamGroups {
     const moveConsumer = (consumer: number): number => this.moveConsumer(consumer, mover);
     const moveOwn = (consumer: number) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));
     return mover.moveTable(this.groupTable, table, mover.move, (group) =>
-      mover.inTurn(
+      mover.inSequence(
         () => this.movePending(group, mover),
         () => mover.moveTree(this.pending.byTime.tree, mover.moveAt(group, GROUP_BY_TIME)),
         () => mover.moveTable(this.consumerTable, mover.moveAt(group, GROUP_CONSUMERS), moveConsumer, moveOwn),

@@ -192,14 +192,14 @@ export class StreamId {
       if (digit >>> 0 > 9) break;
       ms = ms * 10 + digit;
     }
-    if (i === start || i - start > EXACT_DIGITS) return this.parseOdd(buf, start, end, lastOfMs);
+    if (i === start || i - start > EXACT_DIGITS) return this.parseSlow(buf, start, end, lastOfMs);
     this.msHigh = Math.floor(ms / TWO_32);
     this.msLow = ms >>> 0;
     if (i === end) {
       this.seqHigh = this.seqLow = lastOfMs ? MAX_WORD : 0;
       return ID_FORM.whole;
     }
-    if (buf[i] !== DASH) return this.parseOdd(buf, start, end, lastOfMs);
+    if (buf[i] !== DASH) return this.parseSlow(buf, start, end, lastOfMs);
     const seqStart = ++i;
     let seq = 0;
     for (; i < end; i++) {
@@ -207,7 +207,7 @@ export class StreamId {
       if (digit >>> 0 > 9) break;
       seq = seq * 10 + digit;
     }
-    if (i !== end || i === seqStart || i - seqStart > EXACT_DIGITS) return this.parseOdd(buf, start, end, lastOfMs);
+    if (i !== end || i === seqStart || i - seqStart > EXACT_DIGITS) return this.parseSlow(buf, start, end, lastOfMs);
     this.seqHigh = Math.floor(seq / TWO_32);
     this.seqLow = seq >>> 0;
     return ID_FORM.whole;
@@ -217,7 +217,7 @@ export class StreamId {
    * The slow path of `parse`, for all input except ids with short decimal numbers. As in Redis, a NUL byte terminates
    * the string, and numbers have the syntax that strtoull accepts.
    */
-  private parseOdd(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
+  private parseSlow(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     if (end - start > MAX_ARGUMENT_BYTES) return ID_FORM.none;
     let text = buf.toString('latin1', start, end);
     const nul = text.indexOf('\0');

@@ -64,7 +64,7 @@ export class NodeEntries {
   deleted = 0;
 
   /**
-   * Counts the entries of the compact list at buf[start], which must be valid (`isSoundCompactList`), without trusting
+   * Counts the entries of the compact list at buf[start], which must be valid (`isValidCompactList`), without trusting
    * the counts in its master entry. Returns false if it is not a node, or has no entries. All entries may be deleted:
    * trimming by an id leaves such nodes.
    */

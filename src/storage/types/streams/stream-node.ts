@@ -25,7 +25,7 @@ import type { StreamId } from './stream-id.ts';
 export const NODE_LEAD_BYTES = 16;
 const LIST_HEADER_BYTES = 6;
 const END = 0xff;
-const MANY = 65535;
+const UNKNOWN_COUNT = 65535;
 const SLACK_BYTES = 8;
 /**
  * `shrinkFull` leaves a node in its block if the unused space is at most a sixteenth (2^-SETTLED_SHIFT) of the needed
@@ -186,7 +186,7 @@ export class StreamNodes extends CompactList {
    * Copies a full node to a smaller block if its block is much too large and memory is available. Returns the copy, or
    * the same node; after a copy the caller releases the old block.
    */
-  settled(node: number): number {
+  shrinkFull(node: number): number {
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + SLACK_BYTES;
     if (this.arena.blockBytes(node) - need <= need >> SETTLED_SHIFT || !this.arena.reserve(need)) return node;
@@ -326,6 +326,6 @@ export class StreamNodes extends CompactList {
     view.setUint8(base + this.writeOffset, END);
     view.setUint32(base, this.writeOffset + 1, true);
     const count = view.getUint16(base + 4, true);
-    if (count !== MANY) view.setUint16(base + 4, Math.min(count + elements, MANY), true);
+    if (count !== UNKNOWN_COUNT) view.setUint16(base + 4, Math.min(count + elements, UNKNOWN_COUNT), true);
   }
 }

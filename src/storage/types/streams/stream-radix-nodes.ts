@@ -29,7 +29,7 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
   nodes.firstId(tree.entry(), id);
   writeKey(id, last);
   // The depths of the branch points on the path to the previous key, with -1 for the root.
-  const partings = [-1];
+  const branchDepths = [-1];
   let count = 1;
   while (tree.next()) {
     nodes.firstId(tree.entry(), id);
@@ -37,26 +37,26 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
     let shared = 0;
     while (last[shared] === next[shared]) shared++;
     // The end of the key is one more node.
-    count += 1 + close(partings, shared, KEY_BYTES);
+    count += 1 + close(branchDepths, shared, KEY_BYTES);
     [last, next] = [next, last];
   }
-  return count + close(partings, -1, KEY_BYTES);
+  return count + close(branchDepths, -1, KEY_BYTES);
 }
 
 /**
  * Walks back from the end of the previous key to depth `shared`, where the next key branches off. Returns the number of
  * radix tree nodes on that path.
  */
-function close(partings: number[], shared: number, end: number): number {
+function close(branchDepths: number[], shared: number, end: number): number {
   let count = 0;
   let below = end;
-  while (partings[partings.length - 1] > shared) {
-    const parting = partings.pop()!;
-    count += (below > parting + 1 ? 1 : 0) + (below < end ? 1 : 0);
-    below = parting;
+  while (branchDepths[branchDepths.length - 1] > shared) {
+    const branchDepth = branchDepths.pop()!;
+    count += (below > branchDepth + 1 ? 1 : 0) + (below < end ? 1 : 0);
+    below = branchDepth;
   }
-  const top = partings[partings.length - 1];
+  const top = branchDepths[branchDepths.length - 1];
   if (shared < 0) return count + (below > 0 ? 1 : 0) + (below < end ? 1 : 0);
-  if (top !== shared) partings.push(shared);
+  if (top !== shared) branchDepths.push(shared);
   return count + (below > shared + 1 ? 1 : 0) + (below < end ? 1 : 0);
 }

@@ -14,9 +14,9 @@ const MAX_ID = new StreamId();
 MAX_ID.setMax();
 
 /** Decides which entries are deleted. The methods are called with ascending ids. */
-export interface TrimJudge {
+export interface TrimFilter {
   /** Returns true if the entry `id` is to be deleted now. */
-  takes(id: StreamId): boolean;
+  shouldDelete(id: StreamId): boolean;
   /** Returns true if the filter keeps all entries from `id` on. */
   keepsFrom(id: StreamId): boolean;
   /** Returns true if the filter is certain to keep all `entries` entries with ids from `first` to `last`. */
@@ -46,16 +46,16 @@ export class SelectiveTrim {
     arena: Arena,
     streams: Streams,
     root: number,
-    way: number,
+    strategy: number,
     maxLength: number,
     minId: StreamId,
     limit: number,
-    judge: TrimJudge,
+    filter: TrimFilter,
   ): number {
     const { cursor } = streams;
     this.nodes.length = this.marks.length = 0;
     this.holes.clear();
-    let left = way === TRIM.maxLength ? streams.length(root) - maxLength : Number.POSITIVE_INFINITY;
+    let left = strategy === TRIM.maxLength ? streams.length(root) - maxLength : Number.POSITIVE_INFINITY;
     let deleted = 0;
     let anyKept = false;
     let node = 0;
@@ -63,20 +63,20 @@ export class SelectiveTrim {
     cursor.begin(streams.nodesOf(root), ZERO_ID, MAX_ID, false);
     while (left > 0 && cursor.next()) {
       const { id } = cursor;
-      if ((way === TRIM.minId && id.compare(minId) >= 0) || judge.keepsFrom(id)) break;
+      if ((strategy === TRIM.minId && id.compare(minId) >= 0) || filter.keepsFrom(id)) break;
       if (cursor.node !== node) {
         if (isLastNode) break;
         node = cursor.node;
         streams.nodes.openMaster(node);
         isLastNode = streams.nodes.live > left;
         if (limit !== 0 && deleted + streams.nodes.live > limit) break;
-        if (this.keepsNode(streams, node, judge)) {
+        if (this.keepsNode(streams, node, filter)) {
           anyKept = true;
           cursor.skipNode();
           continue;
         }
       }
-      if (!judge.takes(id)) {
+      if (!filter.shouldDelete(id)) {
         anyKept = true;
         continue;
       }
@@ -91,13 +91,13 @@ export class SelectiveTrim {
   }
 
   /** Returns true if the filter keeps the whole node. The node's master entry must be open. */
-  private keepsNode(streams: Streams, node: number, judge: TrimJudge): boolean {
+  private keepsNode(streams: Streams, node: number, filter: TrimFilter): boolean {
     const { live, deleted } = streams.nodes;
     // Do not skip a node with deleted entries, because groups may still refer to those entries.
     if (deleted > 0) return false;
     streams.nodes.firstId(node, this.first);
     streams.lastIdOf(node, this.last);
-    return judge.keepsRange(this.first, this.last, live);
+    return filter.keepsRange(this.first, this.last, live);
   }
 
   private mark(arena: Arena, node: number, flagsAt: number): void {

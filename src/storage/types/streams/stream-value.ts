@@ -42,14 +42,14 @@ const RELEASED = 18;
 export const STREAM_PRODUCERS = 19;
 const STREAM = 0;
 /** The pseudo-encoding of a consumer group that was removed from its stream and is freed incrementally. */
-export const LONE_GROUP = 1;
+export const DETACHED_GROUP = 1;
 /** The pseudo-encoding of the idempotent producer data that was removed from its stream and is freed incrementally. */
-export const LONE_PRODUCERS = 2;
+export const DETACHED_PRODUCERS = 2;
 const MAX_WORD = 0xffffffff;
 /** The maximum size of a node's list in bytes. */
 export const MAX_NODE_BYTES = 2 ** 30;
 /** The maximum capacity that is preallocated for a node, in bytes. A smaller stream-node-max-bytes takes precedence. */
-const MAX_ADVANCE_BYTES = 4096;
+const MAX_PREALLOCATED_BYTES = 4096;
 
 const ZERO_ID = new StreamId();
 const MAX_ID = new StreamId();
@@ -172,7 +172,7 @@ export class Streams implements ValueKind {
 
   /** Returns the maximum bytes that adding this entry may allocate. `root` 0 means a new stream. */
   growthBytes(root: number, pairs: number, bytes: number): number {
-    const entry = StreamNodes.entryBytes(pairs, bytes) + MAX_ADVANCE_BYTES;
+    const entry = StreamNodes.entryBytes(pairs, bytes) + MAX_PREALLOCATED_BYTES;
     if (root === 0) return ROOT_BYTES + entry * 2 + this.tree.growthBytes(1, 0);
     const nodes = this.nodesOf(root);
     const present = this.tree.last(nodes) ? this.nodes.bytes(this.tree.entry()) : 0;
@@ -193,9 +193,9 @@ export class Streams implements ValueKind {
     let expectedBytes = 0;
     if (this.length(root) === 0) this.dropDeleted(root);
     let node = tree.last(nodesRoot) ? tree.entry() : 0;
-    if (node !== 0 && !this.takesMore(node, bytes, maxBytes) && !this.beginsBehind(node, id)) {
-      expectedBytes = Math.min(nodes.bytes(node), maxBytes, MAX_ADVANCE_BYTES);
-      this.exchange(nodesRoot, node, nodes.settled(node));
+    if (node !== 0 && !this.hasSpaceForEntry(node, bytes, maxBytes) && !this.beginsAtOrAfter(node, id)) {
+      expectedBytes = Math.min(nodes.bytes(node), maxBytes, MAX_PREALLOCATED_BYTES);
+      this.exchange(nodesRoot, node, nodes.shrinkFull(node));
       node = 0;
     }
     if (node === 0) {
@@ -203,7 +203,7 @@ export class Streams implements ValueKind {
       this.order.probe.copy(id);
       tree.insert(nodesRoot, id.treeKey(), node);
     } else {
-      const advance = Math.min(maxBytes, MAX_ADVANCE_BYTES);
+      const advance = Math.min(maxBytes, MAX_PREALLOCATED_BYTES);
       this.exchange(nodesRoot, node, nodes.add(node, id, from, first, pairs, bytes, advance));
     }
     arena.willChange(root);
@@ -217,7 +217,7 @@ export class Streams implements ValueKind {
   }
 
   /** Returns true if a node has space for one more entry. If so, its master entry is open. */
-  private takesMore(node: number, bytes: number, maxBytes: number): boolean {
+  private hasSpaceForEntry(node: number, bytes: number, maxBytes: number): boolean {
     const { nodes, limits } = this;
     if (nodes.bytes(node) + bytes >= maxBytes) return false;
     nodes.openMaster(node);
@@ -237,7 +237,7 @@ export class Streams implements ValueKind {
    * Returns true, and opens the node's master entry, if the node's first id is not before `id`. Redis can create such
    * nodes. A new node for `id` would sort before this node, so the entry must be added to this node even if it is full.
    */
-  private beginsBehind(node: number, id: StreamId): boolean {
+  private beginsAtOrAfter(node: number, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
     if (this.other.compare(id) < 0) return false;
     this.nodes.openMaster(node);
@@ -352,27 +352,27 @@ export class Streams implements ValueKind {
    * `approximate` it deletes only whole nodes. It deletes at most `limit` entries (0 means no limit), and returns how
    * many.
    */
-  trim(root: number, way: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
+  trim(root: number, strategy: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
     const { tree, nodes } = this;
     const nodesRoot = this.nodesOf(root);
     let left = this.length(root);
     let deleted = 0;
     let knowsFirstId = false;
     while (tree.first(nodesRoot)) {
-      if (way === TRIM.maxLength && left <= maxLength) break;
+      if (strategy === TRIM.maxLength && left <= maxLength) break;
       const node = tree.entry();
       nodes.openMaster(node);
       const entries = nodes.live;
       if (limit !== 0 && deleted + entries > limit) break;
-      if (way === TRIM.maxLength ? left - entries >= maxLength : this.endsBefore(node, minId)) {
+      if (strategy === TRIM.maxLength ? left - entries >= maxLength : this.endsBefore(node, minId)) {
         this.dropNode(root, node);
         left -= entries;
         deleted += entries;
         continue;
       }
       if (approximate) break;
-      const max = way === TRIM.maxLength ? left - maxLength : entries;
-      const some = this.trimNode(node, max, way === TRIM.minId ? minId : null);
+      const max = strategy === TRIM.maxLength ? left - maxLength : entries;
+      const some = this.trimNode(node, max, strategy === TRIM.minId ? minId : null);
       left -= some;
       deleted += some;
       knowsFirstId = some < entries;
@@ -483,8 +483,8 @@ export class Streams implements ValueKind {
   }
 
   freeEffort(root: number, encoding: number): number {
-    if (encoding === LONE_GROUP) return this.groups.freeEffort(root);
-    if (encoding === LONE_PRODUCERS) return this.producers.freeEffort(root);
+    if (encoding === DETACHED_GROUP) return this.groups.freeEffort(root);
+    if (encoding === DETACHED_PRODUCERS) return this.producers.freeEffort(root);
     const groups = this.groupsOf(root);
     const producers = this.producersOf(root);
     const effort = this.tree.count(this.nodesOf(root)) + 3 + (groups === 0 ? 0 : this.groups.allEffort(groups));
@@ -492,8 +492,8 @@ export class Streams implements ValueKind {
   }
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
-    if (encoding === LONE_GROUP) return this.groups.releaseStep(root, budget);
-    if (encoding === LONE_PRODUCERS) return this.producers.releaseStep(root, budget);
+    if (encoding === DETACHED_GROUP) return this.groups.releaseStep(root, budget);
+    if (encoding === DETACHED_PRODUCERS) return this.producers.releaseStep(root, budget);
     const { arena, tree } = this;
     const words = arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
@@ -525,7 +525,7 @@ export class Streams implements ValueKind {
   }
 
   memoryBytes(root: number, encoding: number, samples: number): number {
-    if (encoding === LONE_PRODUCERS) return this.producers.memoryBytes(root);
+    if (encoding === DETACHED_PRODUCERS) return this.producers.memoryBytes(root);
     if (encoding !== STREAM) return this.groups.memoryBytes(root, samples);
     const { tree, arena } = this;
     const nodesRoot = this.nodesOf(root);
@@ -548,7 +548,7 @@ export class Streams implements ValueKind {
 
   /** See DataType.defragment. */
   defragment(root: number, mover: BlockMover): boolean {
-    return mover.inTurn(
+    return mover.inSequence(
       () => mover.moveTree(this.tree, mover.moveAt(root, STREAM_NODES), mover.move),
       () => this.groups.defragment(mover.moveAt(root, STREAM_GROUPS), mover),
       () => this.producers.defragment(mover.moveAt(root, STREAM_PRODUCERS), mover),

@@ -4,8 +4,8 @@
  * Works in chunks: copies a chunk of each source into aligned words that fit into the L1 cache, combines them there,
  * and copies the result out.
  */
-const PIECE_BYTES = 8192;
-const PIECE_WORDS = PIECE_BYTES >> 2;
+const CHUNK_BYTES = 8192;
+const CHUNK_WORDS = CHUNK_BYTES >> 2;
 
 /** The operations; X is the first source, Y any of the others. */
 export const BIT_OPERATION = {
@@ -26,15 +26,15 @@ export type BitOperation = (typeof BIT_OPERATION)[keyof typeof BIT_OPERATION];
 
 const { and, or, xor, not, diff, diff1, andor, one } = BIT_OPERATION;
 
-const sum = new Int32Array(PIECE_WORDS);
+const sum = new Int32Array(CHUNK_WORDS);
 const sumBytes = Buffer.from(sum.buffer);
-const next = new Int32Array(PIECE_WORDS);
+const next = new Int32Array(CHUNK_WORDS);
 const nextBytes = Buffer.from(next.buffer);
 /**
  * The second accumulator: the bits that are set in more than one source (`one`), or the union of all sources except the
  * first (`diff`, `diff1`, `andor`).
  */
-const other = new Int32Array(PIECE_WORDS);
+const other = new Int32Array(CHUNK_WORDS);
 
 /** Ranges of bytes in buffers: elements 0 … `count` - 1 of the arrays. */
 export class ByteRanges {
@@ -94,8 +94,8 @@ function finish(operation: BitOperation, count: number): void {
 
 /** Writes the operation's result over all of `sources` (at least one; exactly one for `not`) to result[0, length). */
 export function combineBits(operation: BitOperation, sources: ByteRanges, result: Buffer, length: number): void {
-  for (let at = 0; at < length; at += PIECE_BYTES) {
-    const bytes = Math.min(PIECE_BYTES, length - at);
+  for (let at = 0; at < length; at += CHUNK_BYTES) {
+    const bytes = Math.min(CHUNK_BYTES, length - at);
     const count = (bytes + 3) >> 2;
     load(sumBytes, sources, 0, at, bytes);
     if (operation > not) other.fill(0, 0, count);

@@ -7,7 +7,7 @@
  * 2001). The table is filled in strips of 32 columns, so the match masks have a fixed size.
  */
 
-import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 
 export interface ByteRange {
   buf: Buffer;

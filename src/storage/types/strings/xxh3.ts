@@ -45,7 +45,7 @@ function avalanche(hash: bigint): bigint {
 }
 
 /** The final mix of XXH64 (XXH64_avalanche), which XXH3 uses for inputs of up to three bytes. */
-function oldAvalanche(hash: bigint): bigint {
+function xxh64Avalanche(hash: bigint): bigint {
   let mixed = ((hash ^ (hash >> 33n)) * PRIME64_2) & MASK;
   mixed = ((mixed ^ (mixed >> 29n)) * PRIME64_3) & MASK;
   return mixed ^ (mixed >> 32n);
@@ -74,10 +74,10 @@ function hashTiny(view: DataView): bigint {
     hash = ((hash ^ ((hash >> 35n) + BigInt(length))) * MIX_2) & MASK;
     return hash ^ (hash >> 28n);
   }
-  if (length === 0) return oldAvalanche(secret(56) ^ secret(64));
+  if (length === 0) return xxh64Avalanche(secret(56) ^ secret(64));
   const [first, middle, last] = [view.getUint8(0), view.getUint8(length >> 1), view.getUint8(length - 1)];
   const value = (first << 16) | (middle << 24) | last | (length << 8);
-  return oldAvalanche(BigInt((value ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
+  return xxh64Avalanche(BigInt((value ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
 }
 
 /** Mixes 16 bytes of the input with 16 bytes of the secret. */

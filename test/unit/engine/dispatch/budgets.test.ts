@@ -44,11 +44,11 @@ describe('a budget', () => {
       own.hold(HEAP_SHARE.request);
       own.spend(FREE_WORK);
     };
-    budget.apart(useAll);
+    budget.runWithOwnBudget(useAll);
     expect(budget.needsPause()).toBe(true);
     budget.spend(FREE_WORK);
-    budget.apart(useAll);
-    expect(() => budget.apart(useAll)).toThrow(TOO_MUCH_WORK);
+    budget.runWithOwnBudget(useAll);
+    expect(() => budget.runWithOwnBudget(useAll)).toThrow(TOO_MUCH_WORK);
   });
 
   test('refuses a record only if the heap is too small', () => {

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
-import { HOLDS_PER_INCREASE } from '../../../../src/engine/dispatch/hold-width.ts';
+import { BATCHES_PER_INCREASE } from '../../../../src/engine/dispatch/batch-width.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';
@@ -135,7 +135,7 @@ describe('a hold', () => {
     waitBehind(pipelines, [10, 11]);
     expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('x x x x');
     expect(acquisitions(pipelines, zigzag('GET', 4))).toBe('ss');
-    expect(acquisitions(pipelines, zigzag('INCR', HOLDS_PER_INCREASE))).toMatch(/^(x )+xx$/);
+    expect(acquisitions(pipelines, zigzag('INCR', BATCHES_PER_INCREASE))).toMatch(/^(x )+xx$/);
   });
 
   test('goes on with latches of its own from a key that has expired', () => {

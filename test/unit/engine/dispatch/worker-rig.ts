@@ -48,7 +48,7 @@ import { SlotPlacement } from '../../../../src/features/cluster/redirects/slot-p
 import { createSlotTable, SlotTable } from '../../../../src/features/cluster/redirects/slot-table.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { RaftPlacement } from '../../../../src/features/raft/data/raft-placement.ts';
-import { closedRaftMemory, type RaftMemory, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
+import { createGatedRaftMemory, type RaftMemory, SharedRaftState } from '../../../../src/features/raft/raft-memory.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
@@ -304,7 +304,7 @@ export class RigWorker {
         wakeSelf() {},
       },
     });
-    this.raft = rig.raftMemory && new RaftPlacement(new RaftWords(rig.raftMemory), made);
+    this.raft = rig.raftMemory && new RaftPlacement(new SharedRaftState(rig.raftMemory), made);
     if (rig.slotTable !== null) new SlotPlacement(rig.slotTable, made);
     this.executor = made.executor;
     this.watches = made.watches;
@@ -403,7 +403,7 @@ export class WorkerRig {
       hasSlotIndex: full.isCluster,
       hashKey: HASH_KEY,
     });
-    this.raftMemory = full.hasRaft ? closedRaftMemory(this.shared) : null;
+    this.raftMemory = full.hasRaft ? createGatedRaftMemory(this.shared) : null;
     this.slotTable = full.isCluster ? new SlotTable(createSlotTable(), this.shared) : null;
     this.journals = Array.from({ length: shards }, (_, shard) => new StubJournal(shard));
     const rings = Array.from({ length: workers }, () =>

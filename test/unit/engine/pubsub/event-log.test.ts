@@ -46,8 +46,8 @@ describe('the event log', () => {
     second.want(WANT.subscriptions, true);
     const behind = append(first, 'two');
     expect(readAll(first)).toEqual([`${at}:one|message`, `${behind}:two|`]);
-    expect(first.hasNews()).toBe(false);
-    expect(second.hasNews()).toBe(true);
+    expect(first.hasNewRecords()).toBe(false);
+    expect(second.hasNewRecords()).toBe(true);
     expect(readAll(second)).toEqual([`${behind}:two|`]);
   });
 

@@ -271,7 +271,7 @@ describe('client-side caching over two workers', () => {
     }
     hubs[0].catchUp();
     expect(listener.take()).toEqual(['invalidate', 'key1', 'key2']);
-    hubs[1].changes.tellAll();
+    hubs[1].changes.invalidateAll();
     hubs[0].catchUp();
     expect(listener.take()).toEqual(['invalidate', '_']);
     hubs[0].tracking.stop(listener);

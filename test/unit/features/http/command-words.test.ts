@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { writeFrames } from '../../../../src/features/http/command-frames.ts';
-import { checkWords, findRefused, readBatch } from '../../../../src/features/http/command-words.ts';
+import { validateCommand, checkAvailableOverHttp, readBatch } from '../../../../src/features/http/command-words.ts';
 import { readCredentials } from '../../../../src/features/http/credentials.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
@@ -21,17 +21,17 @@ test('commands of any length are encoded as RESP frames', () => {
 
 test('JSON values are converted to arguments, and invalid ones are rejected', () => {
   const words = ['SET', true, 1.5, { base64: 'AP8=' }];
-  expect(checkWords(words)).toBeNull();
+  expect(validateCommand(words)).toBeNull();
   expect(words).toEqual(['SET', 'true', 1.5, Buffer.from([0, 255])]);
   for (const bad of [null, {}, [], [[]], ['GET', null], ['GET', { text: 'a' }]])
-    expect(checkWords(bad)).toMatch(/^ERR /);
+    expect(validateCommand(bad)).toMatch(/^ERR /);
 });
 
 test('commands without exactly one reply are rejected, in any letter case', () => {
   for (const words of [['subscribe', 'a'], ['SSUBSCRIBE', 'a'], ['Monitor'], ['client', 'REPLY', 'off'], ['hello']])
-    expect(findRefused(words, COMMANDS)).toContain('is not available');
+    expect(checkAvailableOverHttp(words, COMMANDS)).toContain('is not available');
   for (const words of [['client', 'list'], ['client'], ['get', 'reply'], ['nonsense'], ['publish', 'a', 'b']])
-    expect(findRefused(words, COMMANDS)).toBeNull();
+    expect(checkAvailableOverHttp(words, COMMANDS)).toBeNull();
   expect(
     readBatch(
       [

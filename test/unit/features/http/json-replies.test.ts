@@ -24,9 +24,9 @@ function textOf(json: JsonReplies, ranges: readonly Buffer[], piece: number): st
   let text = '';
   for (const range of ranges) {
     // The replies do not begin at the start of the buffer.
-    json.give(Buffer.concat([Buffer.from('junk'), range]), 4, range.length + 4);
+    json.feed(Buffer.concat([Buffer.from('junk'), range]), 4, range.length + 4);
     do text += json.next(piece);
-    while (!json.isDone && !json.isUsedUp);
+    while (!json.isDone && !json.isConsumed);
   }
   expect(json.isDone).toBe(true);
   return text;

@@ -5,7 +5,7 @@
 import { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { HeapBudget } from '../../../../native-free-shm/heap-budget.ts';
-import type { Figures, HttpWorker } from '../../../../src/features/http/command-connection.ts';
+import type { DashboardStats, HttpWorker } from '../../../../src/features/http/command-connection.ts';
 import { HttpClient } from '../../../../src/features/http/http-client.ts';
 import type { HttpExchange } from '../../../../src/features/http/http-exchange.ts';
 
@@ -13,7 +13,7 @@ test('a user can still pipeline when unauthenticated clients have filled their b
   const budgets = { anonymous: new HeapBudget(1 << 20), users: new HeapBudget(1 << 20) };
   const users = { isOpen: false };
   const connect = () =>
-    new HttpClient(new Socket(), { server: { users } } as HttpWorker, {} as Figures, budgets, () => {});
+    new HttpClient(new Socket(), { server: { users } } as HttpWorker, {} as DashboardStats, budgets, () => {});
   const reserve = (client: HttpClient, bytes: number) => client.reserve({ reservedBytes: 0 } as HttpExchange, bytes);
 
   const user = connect();

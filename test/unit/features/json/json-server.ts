@@ -11,7 +11,7 @@ export type Word = string | number | Buffer;
 export class JsonServer extends InProcess {
   constructor(pieceBytes?: number, options: InProcessOptions = {}) {
     super({ ...options, settings: { 'enable-debug-command': 'yes', ...options.settings } });
-    for (const ks of this.access.spaces) documentsOf(ks).pieceBytes = pieceBytes ?? documentsOf(ks).pieceBytes;
+    for (const ks of this.access.spaces) documentsOf(ks).chunkBytes = pieceBytes ?? documentsOf(ks).chunkBytes;
   }
 
   /** Runs a command and returns the decoded reply. An error reply is returned as a string that begins with `-`. */

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { checkFully } from '../../../../src/features/json/text/check-text.ts';
-import { usualDepth } from '../../../../src/features/json/text/usual-text.ts';
+import { fastPathDepth } from '../../../../src/features/json/text/usual-text.ts';
 
 const RUNS = 10 * Number(process.env.JSON_RUNS ?? 60);
 const hasher = new HalfSipHash(1, 2);
@@ -24,7 +24,7 @@ const SAMPLES = [
 function isTaken(text: Buffer | string, behind = ''): boolean {
   const buf = Buffer.concat([Buffer.from('['), Buffer.from(text), Buffer.from(behind)]);
   const end = buf.length - behind.length;
-  const depth = usualDepth(buf, new DataView(buf.buffer, buf.byteOffset, buf.length), 1, end);
+  const depth = fastPathDepth(buf, new DataView(buf.buffer, buf.byteOffset, buf.length), 1, end);
   if (depth < 0) return false;
   const full = checkFully(buf, 1, end, hasher);
   if (full.buf !== buf || full.depth !== depth) throw new Error(`the full check differs for ${text}`);

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { beginProof } from '../../../../src/features/raft/data/data-proof.ts';
 import { NO_STATUS } from '../../../../src/features/raft/driver/status-publisher.ts';
-import { createRaftMemory, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
+import { createRaftMemory, SharedRaftState } from '../../../../src/features/raft/raft-memory.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
 
 test('a snapshot needs both the commit of its writes and the answer of a majority', () => {
-  const memory = createJournalMemory(2, { feedsKeeper: true, blockBytes: 4096, chainBytes: 1 << 20 });
-  const [region] = new RaftWords(createRaftMemory(2)).regions;
+  const memory = createJournalMemory(2, { hasDurabilityProvider: true, blockBytes: 4096, chainBytes: 1 << 20 });
+  const [region] = new SharedRaftState(createRaftMemory(2)).regions;
   const journal = new Journal(memory, 1, systemFiles);
   const write = (): number => {
     journal.begin(1);

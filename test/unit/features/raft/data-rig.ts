@@ -8,7 +8,7 @@ import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { EntryApplier } from '../../../../src/features/raft/data/entry-applier.ts';
 import { EntryCutter } from '../../../../src/features/raft/entry-cutter.ts';
-import { MODE, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
+import { MODE, SharedRaftState } from '../../../../src/features/raft/raft-memory.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
 import { FIRST_WORKER, STATE } from '../../../../src/storage/shard/shared-memory.ts';
@@ -28,12 +28,12 @@ export class DataRig {
   private index = 0;
 
   constructor(mode: number, shards = ALL.end) {
-    const memory = createJournalMemory(shards, { feedsKeeper: true, blockBytes: 4096, chainBytes: 1 << 23 });
+    const memory = createJournalMemory(shards, { hasDurabilityProvider: true, blockBytes: 4096, chainBytes: 1 << 23 });
     this.memory = memory;
     this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
     this.worker = this.rig.workers[0];
-    this.raft = new RaftWords(this.rig.raftMemory!);
+    this.raft = new SharedRaftState(this.rig.raftMemory!);
     this.client = this.worker.connect();
     this.cutter = new EntryCutter(memory, { first: 0, end: shards });
     this.applier = new EntryApplier(this.replayExecutor(), (error) => {

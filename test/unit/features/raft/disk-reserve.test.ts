@@ -20,7 +20,7 @@ async function check(isSaving = false): Promise<void> {
   for (let i = 0; i < 6; i++) {
     nowMs += 100;
     if (isSaving) reserve.lend();
-    await reserve.upkeep();
+    await reserve.runMaintenance();
   }
 }
 

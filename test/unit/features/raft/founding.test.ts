@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Member } from '../../../../src/features/raft/core/raft-types.ts';
 import { Founding, type MemberPeer, type PeerAnswer } from '../../../../src/features/raft/founding.ts';
-import { formerSelves } from '../../../../src/features/raft/replacement.ts';
-import type { GroupFacts } from '../../../../src/features/raft/store/node-identity.ts';
+import { findReplacedMembers } from '../../../../src/features/raft/replacement.ts';
+import type { GroupConfig } from '../../../../src/features/raft/store/node-identity.ts';
 
 const at = (host: string) => ({ host, port: 1, raftPort: 2 });
 const voter = (id: number, host: string): Member => ({ id, ...at(host), isVoter: true });
@@ -13,7 +13,7 @@ const voters = (hosts: string) => [...hosts].map((host, i) => voter(i + 1, host)
 
 describe('founding', () => {
   const peers = list('abc');
-  const group = { id: 'g' } as GroupFacts;
+  const group = { id: 'g' } as GroupConfig;
   const members = { nodes: voters('abc') };
   const SILENT: PeerAnswer = { kind: 'silent', reason: 'timeout' };
   const node = (id: number, hasData = false) => new Founding(id, peers, hasData, (entry) => at('abc'[entry]));
@@ -81,7 +81,7 @@ describe('replacement', () => {
     const nodes = hosts.map((host, i) => voter(i + 1, host));
     const peers = hosts.map((host) => `${host}:1`);
     const find = (absent: number[], applicants: string[] = []) =>
-      formerSelves(nodes, at(hosts[2]), peers, (id) => !absent.includes(id), applicants);
+      findReplacedMembers(nodes, at(hosts[2]), peers, (id) => !absent.includes(id), applicants);
     expect(find([3, 4])).toContain('node 3 may return');
     expect(find([3])).toEqual([nodes[2]]);
     expect(find([3, 4], [peers[3]])).toEqual([nodes[2]]);
@@ -98,7 +98,7 @@ describe('replacement', () => {
     ['nobody yet if a reused address could mislead', 'vwxyz', 'x', 'abcde', [3, 4], 'any of the nodes 3,4'],
     ['nobody that still answers', 'abc', 'c', 'abc', [], 'still answers'],
   ])('a new node replaces %s', (_, hosts, host, peers, absent: number[], expected) => {
-    const former = formerSelves(voters(hosts), at(host), list(peers), (id) => !absent.includes(id));
+    const former = findReplacedMembers(voters(hosts), at(host), list(peers), (id) => !absent.includes(id));
     if (typeof expected === 'string') expect(former).toContain(expected);
     else expect(former).toEqual(expected.map((id) => voters(hosts)[id - 1]));
   });

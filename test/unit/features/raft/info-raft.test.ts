@@ -5,7 +5,7 @@ import { raftSection } from '../../../../src/features/raft/info-raft.ts';
 import {
   createRaftMemory,
   MODE,
-  RaftWords,
+  SharedRaftState,
   type RegionDescription,
   STATUS,
 } from '../../../../src/features/raft/raft-memory.ts';
@@ -27,7 +27,7 @@ const SOUND = {
  * `changes`.
  */
 function infoWith(changes: Partial<typeof SOUND>): Record<string, string> {
-  const raft = new RaftWords(createRaftMemory(2));
+  const raft = new SharedRaftState(createRaftMemory(2));
   raft.assign(1, { first: 1, end: 2 });
   raft.node.write({ id: 1, groupId: '', secret: '', unreachable: [] });
   for (const [number, facts] of [SOUND, { ...SOUND, ...changes }].entries()) {

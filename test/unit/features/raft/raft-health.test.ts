@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { standingIn } from '../../../../src/features/raft/raft-health.ts';
-import { createRaftMemory, MODE, RaftWords, STATUS } from '../../../../src/features/raft/raft-memory.ts';
+import { readinessIn } from '../../../../src/features/raft/raft-health.ts';
+import { createRaftMemory, MODE, SharedRaftState, STATUS } from '../../../../src/features/raft/raft-memory.ts';
 
 const NOW_MS = 100_000;
 const OWN_ID = 1;
@@ -8,7 +8,7 @@ const CURRENT = { voters: [1, 2, 3], learners: [] as number[], leader: 2, ageMs:
 
 function standingOf(changes: Partial<typeof CURRENT>, number = 0): string {
   const { voters, learners, leader, ageMs, mode } = { ...CURRENT, ...changes };
-  const region = new RaftWords(createRaftMemory(2)).regions[number];
+  const region = new SharedRaftState(createRaftMemory(2)).regions[number];
   const nodes = [...voters, ...learners].map((id) => ({
     id,
     host: 'host',
@@ -20,7 +20,7 @@ function standingOf(changes: Partial<typeof CURRENT>, number = 0): string {
   region.status[STATUS.leader] = leader;
   region.status[STATUS.freshAtMs] = NOW_MS - ageMs;
   region.mode = mode;
-  return standingIn(region, OWN_ID, NOW_MS, 3000);
+  return readinessIn(region, OWN_ID, NOW_MS, 3000);
 }
 
 test.each<[string, Partial<typeof CURRENT>, string]>([

@@ -11,7 +11,7 @@ function newFile() {
   const warnings: string[] = [];
   const file = new UsersFile({
     directory,
-    makeRoom: async () => rmSync(temporary),
+    releaseReserve: async () => rmSync(temporary),
     warn: (text) => warnings.push(text),
   });
   return {

@@ -1,13 +1,13 @@
 /** Tests the limits on the time and memory that indexes and queries may use in a shard. */
 import { expect, test } from 'vitest';
 import { FREE_WORK, TOO_MUCH_WORK, WORK_PER_STEP } from '../../../../src/engine/api/budget.ts';
-import { inOnePiece } from '../../../../src/engine/api/command-steps.ts';
+import { runToCompletion } from '../../../../src/engine/api/command-steps.ts';
 import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
 import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { PrefixTable } from '../../../../src/features/search/definitions/prefix-table.ts';
 import { indexesOf, ShardIndexes } from '../../../../src/features/search/index/shard-indexes.ts';
 import { SearchCall } from '../../../../src/features/search/search-call.ts';
-import { Words } from '../../../../src/features/search/words.ts';
+import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
@@ -126,13 +126,13 @@ test('a query fails if a match has changed and finds no memory, also in the last
   server.indexBytes();
   const { index, id } = catalogOf(ctx.scripting!.store).entries.get('i')!;
   let clock = 0;
-  const call = new SearchCall(ctx, new Words(['word', 'LIMIT', '0', '0']), index, id, () => ++clock);
+  const call = new SearchCall(ctx, new ArgumentCursor(['word', 'LIMIT', '0', '0']), index, id, () => ++clock);
   const steps = ftSearch(call);
   while (call.spentMs === 0) steps.next();
   for (const key of ['a', 'b']) server.call('HSET', key, 't', 'word other');
   server.line('CONFIG SET maxmemory 1');
   server.line('PING');
-  expect(() => inOnePiece(ctx, steps)).toThrow('incomplete');
+  expect(() => runToCompletion(ctx, steps)).toThrow('incomplete');
 });
 
 test.each([

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { STEMMER_MODULES, takeLanguage } from '../../../../src/features/search/languages/languages.ts';
 import { wildcardPattern } from '../../../../src/features/search/query/word-patterns.ts';
-import { Words } from '../../../../src/features/search/words.ts';
+import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 
@@ -24,7 +24,7 @@ test('a wildcard fits the words that its regular expression does, and they begin
 
 // A stemmer must never throw, because it runs while the term dictionary is being modified.
 test.each(['english', ...STEMMER_MODULES.keys()])('the stemmer for %s turns any bytes into bytes', (name) => {
-  const language = takeLanguage(new Words([name]));
+  const language = takeLanguage(new ArgumentCursor([name]));
   const pieces = [...[..."aeinsy'-_1ßäéıґаиςαալاलाர்😀"].map(bytesOf), '\0', '\xff'];
   const stems = Array.from({ length: 300 }, () => language.queryStem(some(pieces, 9).join('')));
   expect(stems.filter((stem) => /[\u0100-\uffff]/.test(stem))).toEqual([]);

@@ -2,8 +2,8 @@
 import { expect } from 'vitest';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { GRAPH, GROUP_ROWS, rowOfLink } from '../../../../src/features/vectors/graph-layout.ts';
-import { GraphLinker } from '../../../../src/features/vectors/graph-linker.ts';
-import { Pace } from '../../../../src/features/vectors/pace.ts';
+import { HnswBuilder } from '../../../../src/features/vectors/hnsw-builder.ts';
+import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
 
 /** Returns a deterministic generator of pseudo-random numbers in [-1, 1). */
@@ -24,8 +24,8 @@ export function recallOf(found: readonly unknown[][], truth: readonly unknown[][
 
 /** Inserts all pending rows and completes all repairs, as the workers do between commands. */
 export function linkAll(arena: Arena): void {
-  const linker = new GraphLinker(new VectorRows(arena));
-  while (linker.step(new Pace(200)));
+  const builder = new HnswBuilder(new VectorRows(arena));
+  while (builder.step(new TimeSlice(200)));
 }
 
 /**

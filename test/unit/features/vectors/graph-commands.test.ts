@@ -58,7 +58,7 @@ describe('a vector set', () => {
       'hnsw-linked': COUNT,
       'hnsw-backlog': 0,
     });
-    const [narrow, wide] = [16, 90].map((effort) => recallOf(hits('EF', effort), truth));
+    const [narrow, wide] = [16, 90].map((ef) => recallOf(hits('EF', ef), truth));
     expect(wide).toBeGreaterThan(Math.max(0.85, narrow + 0.1));
     expect(hits('EF', 16, 'TRUTH')).toEqual(truth);
     expect(hits('EF', 16, 'FILTER', '.n % 200 == 0')).toEqual(hits('TRUTH', 'FILTER', '.n % 200 == 0'));
@@ -82,7 +82,7 @@ describe('a vector set', () => {
     const { server, ks, info } = filled(1100, 'EF', 30);
     linkAll(ks.arena);
     const graph = new OpenGraph(ks.arena, ks.arena.anchor);
-    expect([graph.links, graph.get(GRAPH.effort)]).toEqual([6, 30]);
+    expect([graph.m, graph.get(GRAPH.efConstruction)]).toEqual([6, 30]);
     const all = Array.from({ length: 1100 }, (_, i) => server.call('VLINKS', 'v', `e${i}`) as string[][]);
     expect(Math.max(...all.map(({ length }) => length)) - 1).toBe(info()['max-level']);
     expect(all.reduce((sum, layers) => sum + layers.at(-1)!.length, 0) / 1100).toBe(checkGraphs(ks.arena)[0].degree);
@@ -216,7 +216,7 @@ describe('an index', () => {
     expect(info('i')['vector_index_sz_mb']).toSatisfy(
       (mb) => Number(mb) > 1.5 * Number(info('flat')['vector_index_sz_mb']),
     );
-    for (const arena of arenas) expect(new OpenGraph(arena, arena.anchor).get(GRAPH.effort)).toBe(50);
+    for (const arena of arenas) expect(new OpenGraph(arena, arena.anchor).get(GRAPH.efConstruction)).toBe(50);
   });
 
   test('uses the EF_RUNTIME of the query or of the field', () => {

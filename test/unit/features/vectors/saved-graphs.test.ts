@@ -168,7 +168,7 @@ test('invalid levels and links are refused even with right checksums', async () 
   const nodesAt = HEADER_WORDS + 1;
   const listsAt = nodesAt + 3 * count + 1;
   const levels = Array.from({ length: count }, (_, node) => good[nodesAt + 3 * node + 2]);
-  const upperListAt = listsAt + (levels.findIndex((level) => level > 0) + 1) * 2 * first.graph.links;
+  const upperListAt = listsAt + (levels.findIndex((level) => level > 0) + 1) * 2 * first.graph.m;
   const cases = [
     [nodesAt + 2, 7, 'a level'],
     [nodesAt + 2, -1, 'a level'],

@@ -4,7 +4,7 @@ import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/are
 import { distance, type Metric } from '../../../../src/features/vectors/distances.ts';
 import type { GraphOptions } from '../../../../src/features/vectors/graph-layout.ts';
 import { Nearest } from '../../../../src/features/vectors/nearest.ts';
-import { Pace } from '../../../../src/features/vectors/pace.ts';
+import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
 import { VectorSearch } from '../../../../src/features/vectors/vector-search.ts';
 import { budgetWith } from '../../../support/budgets.ts';
@@ -19,7 +19,7 @@ export const below = (end: number): number => Math.floor(((random() + 1) / 2) * 
 export const tables: Table[] = [];
 
 export interface Request {
-  readonly effort?: number;
+  readonly ef?: number;
   readonly count?: number;
   readonly radius?: number;
   readonly matches?: (row: number) => boolean;
@@ -40,7 +40,7 @@ export class Table {
     metric: Metric,
     next = clustered(random, DIMENSIONS),
     count = COUNT,
-    options: GraphOptions = { links: 12, effort: 60 },
+    options: GraphOptions = { m: 12, efConstruction: 60 },
   ) {
     this.metric = metric;
     this.next = next;
@@ -62,9 +62,9 @@ export class Table {
     expect(rows.delete(this.root, row)).toBe(this.vectors.delete(row));
   }
 
-  search(query: Float64Array, { effort = 32, count = 10, radius, matches, between }: Request = {}): number[] {
+  search(query: Float64Array, { ef = 32, count = 10, radius, matches, between }: Request = {}): number[] {
     const budget = budgetWith();
-    const search = new VectorSearch(this.metric, query, { effort, budget });
+    const search = new VectorSearch(this.metric, query, { ef, budget });
     const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => a.row - b.row, radius);
     const visited = new Set<number>();
     const visitor = {
@@ -77,7 +77,7 @@ export class Table {
         return 0;
       },
     };
-    for (; !search.step(rows, this.root, new Pace(5), visitor); this.steps++) between?.();
+    for (; !search.step(rows, this.root, new TimeSlice(5), visitor); this.steps++) between?.();
     expect(budget.heapBytes).toBe(0);
     return Array.from({ length: best.size }, () => best.takeFarthest()!.row).reverse();
   }

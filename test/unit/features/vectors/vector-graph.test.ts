@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { distance, METRICS, type Metric } from '../../../../src/features/vectors/distances.ts';
 import { defaultLevelOf, GRAPH, MIN_GRAPH_ROWS, rowInLayer } from '../../../../src/features/vectors/graph-layout.ts';
-import { GraphLinker } from '../../../../src/features/vectors/graph-linker.ts';
+import { HnswBuilder } from '../../../../src/features/vectors/hnsw-builder.ts';
 import { Kernel, SLOT, threadKernel } from '../../../../src/features/vectors/kernel.ts';
-import { Pace } from '../../../../src/features/vectors/pace.ts';
+import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { RowDistances } from '../../../../src/features/vectors/row-distances.ts';
 import { CENTRE_SAMPLES } from '../../../../src/features/vectors/row-layout.ts';
 import { EXACT } from '../../../../src/features/vectors/vector-search.ts';
@@ -65,8 +65,8 @@ describe('a graph', () => {
       expect(linked).toBeGreaterThanOrEqual(2 * COUNT - (offset === 1000 ? CENTRE_SAMPLES : 0));
       expect(reached).toBeGreaterThan(metric === 'IP' ? 0.9 : 0.999);
       expect(table.recall()).toBeGreaterThan(0.95);
-      expect(table.recall({ effort: EXACT })).toBe(1);
-      expect(table.stepsOf({ effort: 32 })).toBeLessThan(table.stepsOf({ effort: EXACT }) / 2);
+      expect(table.recall({ ef: EXACT })).toBe(1);
+      expect(table.stepsOf({ ef: 32 })).toBeLessThan(table.stepsOf({ ef: EXACT }) / 2);
     },
   );
 
@@ -77,7 +77,7 @@ describe('a graph', () => {
       const [topic, share] = [topics[Math.floor((random() + 1) * 500)], Math.abs(random())];
       return centre.map((number, i) => number + share * topic[i] + random() / 2);
     };
-    new Table('COSINE', next, 1200, { links: 16, effort: 100 });
+    new Table('COSINE', next, 1200, { m: 16, efConstruction: 100 });
     linkAll(arena);
     expect(checkGraphs(arena)[0].reached).toBeGreaterThan(0.98);
   });
@@ -92,7 +92,7 @@ describe('a graph', () => {
       const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, options);
       linkAll(arena);
       const queries = Array.from({ length: 40 }, table.next);
-      return [16, 100].map((effort) => table.recall({ effort }, queries));
+      return [16, 100].map((ef) => table.recall({ ef }, queries));
     });
     for (const [narrow, wide] of recalls) expect(wide).toBeGreaterThan(narrow + 0.03);
     for (const i of [1, 2]) expect(recalls[i][1]).toBeGreaterThan(recalls[i - 1][1] + 0.03);
@@ -118,7 +118,7 @@ describe('a graph', () => {
     const table = new Table('L2');
     linkAll(arena);
     const requests: Request[] = [
-      { count: 60, effort: 1 },
+      { count: 60, ef: 1 },
       { matches: (row) => row % 3 === 0 },
       { count: COUNT, radius: 5 },
     ];
@@ -172,7 +172,7 @@ describe('changes', () => {
     const table = new Table('L2');
     linkAll(arena);
     const queries = Array.from({ length: 100 }, table.next);
-    const request = { effort: 16 };
+    const request = { ef: 16 };
     const before = table.recall(request, queries);
     for (let i = 1; i <= share * COUNT; i++) {
       const row = (i * 1777) % COUNT;
@@ -188,7 +188,7 @@ describe('changes', () => {
   });
 
   test('a search that meets a restart of the graph scans', () => {
-    const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, { links: 4, effort: 8 });
+    const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, { m: 4, efConstruction: 8 });
     linkAll(arena);
     const query = table.next();
     const between = (): void => {
@@ -196,14 +196,14 @@ describe('changes', () => {
       for (let row = 0; row < 0.6 * COUNT; row++) table.delete(row);
       linkAll(arena);
     };
-    expect(table.search(query, { between, effort: 16 })).toEqual(table.truth(query));
-    expect(table.search(query, { effort: 16 })).not.toEqual(table.truth(query));
+    expect(table.search(query, { between, ef: 16 })).toEqual(table.truth(query));
+    expect(table.search(query, { ef: 16 })).not.toEqual(table.truth(query));
   });
 
   test('builders, searches and writes can interleave anywhere, in several graphs', () => {
     const [table, other] = [new Table('COSINE', undefined, 2500), new Table('L2', undefined, 1200)];
-    const linkers = [new GraphLinker(rows), new GraphLinker(rows), new GraphLinker(rows)];
-    const link = (): boolean => linkers.filter((linker) => linker.step(new Pace(below(60)))).length > 0;
+    const builders = [new HnswBuilder(rows), new HnswBuilder(rows), new HnswBuilder(rows)];
+    const link = (): boolean => builders.filter((builder) => builder.step(new TimeSlice(below(60)))).length > 0;
     // Rows from 2000 on never change.
     const between = (): void => {
       link();
@@ -227,13 +227,13 @@ describe('changes', () => {
   });
 
   test('a builder abandons its job on a deleted graph, even if another graph reuses the handle', () => {
-    const linker = new GraphLinker(rows);
+    const builder = new HnswBuilder(rows);
     const { root } = new Table('L2', undefined, 1100);
-    for (let i = 0; i < 500 || !linker.isBusy; i++) linker.step(new Pace(3));
-    while (rows.releaseStep(root, 5)) expect(linker.step(new Pace(3))).toBe(false);
+    for (let i = 0; i < 500 || !builder.isBusy; i++) builder.step(new TimeSlice(3));
+    while (rows.releaseStep(root, 5)) expect(builder.step(new TimeSlice(3))).toBe(false);
     tables.pop();
     new Table('IP', clustered(random, 7), 1100);
-    while (linker.step(new Pace(50)));
+    while (builder.step(new TimeSlice(50)));
     expect(checkGraphs(arena)).toMatchObject([{ linked: 1100 }]);
   });
 });

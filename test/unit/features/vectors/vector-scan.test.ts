@@ -11,7 +11,7 @@ import {
 } from '../../../../src/features/vectors/distances.ts';
 import { KERNEL_BASE64, Kernel, threadKernel, type WebAssemblyApi } from '../../../../src/features/vectors/kernel.ts';
 import { Nearest } from '../../../../src/features/vectors/nearest.ts';
-import { Pace } from '../../../../src/features/vectors/pace.ts';
+import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
 import { EXACT, VectorSearch } from '../../../../src/features/vectors/vector-search.ts';
 import { budgetWith } from '../../../support/budgets.ts';
@@ -69,7 +69,7 @@ function release({ root }: Table): void {
 }
 
 function search(table: Table, query: Float64Array, count: number, kernel: Kernel) {
-  const scan = new VectorSearch(table.metric, query, { effort: EXACT, budget: budgetWith(), kernel });
+  const scan = new VectorSearch(table.metric, query, { ef: EXACT, budget: budgetWith(), kernel });
   const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => b.row - a.row);
   let visits = 0;
   const visitor = {
@@ -82,7 +82,7 @@ function search(table: Table, query: Float64Array, count: number, kernel: Kernel
       return 0;
     },
   };
-  while (!scan.step(rows, table.root, new Pace(pick([0, 5, 500])), visitor));
+  while (!scan.step(rows, table.root, new TimeSlice(pick([0, 5, 500])), visitor));
   return { hits: Array.from({ length: best.size }, () => best.takeFarthest()!).reverse(), visits };
 }
 

@@ -94,7 +94,7 @@ it('logs have spare pages when the system refuses, whatever snapshots take, unti
   while (store.reserve(MIB / 4)) store.allocate(MIB / 4);
   while (store.allocatePrivate(MIB / 4) !== 0);
   expect([pool.isTight, pool.shareBytes]).toEqual([true, 2 * MIB]);
-  expect([7, 9].map((mebibytes) => pool.hasRoomForLogs(mebibytes * MIB, LOG_BLOCK_PAGES))).toEqual([true, false]);
+  expect([7, 9].map((mebibytes) => pool.hasCapacityForLogs(mebibytes * MIB, LOG_BLOCK_PAGES))).toEqual([true, false]);
   for (let bytes = 0; bytes < 7 * MIB; bytes += MIB / 4) expect(pool.takeForLog(LOG_BLOCK_PAGES)).not.toBe(0);
   for (const block of blocks.slice(0, 16)) arena.release(block);
   pool.takeForLog(LOG_BLOCK_PAGES);

@@ -4,7 +4,7 @@ import {
   type CleanupSteps,
   DeferredCleanup,
   latchFor,
-  takeAll,
+  runAllSteps,
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
@@ -110,7 +110,7 @@ test('cleanup added during an operation starts after it, and tolerates a latch h
   const latch = new Latch(new Int32Array(new SharedArrayBuffer(LATCH_WORDS * 4)), 0, 1, []);
   const taken: string[] = [];
   latch.tryAcquire();
-  cleanup.addInUnit(pieces(1, taken, 'a'));
+  cleanup.addDuringOperation(pieces(1, taken, 'a'));
   expect([taken.length, latchFor(latch)]).toEqual([0, false]);
   latch.release();
   turns.shift()!();
@@ -119,6 +119,6 @@ test('cleanup added during an operation starts after it, and tolerates a latch h
 
 test('takeAll runs all steps', () => {
   const taken: string[] = [];
-  takeAll(pieces(5000, taken, 'a'));
+  runAllSteps(pieces(5000, taken, 'a'));
   expect(taken.length).toBe(5000);
 });

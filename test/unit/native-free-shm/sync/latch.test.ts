@@ -100,9 +100,9 @@ describe('sharers', () => {
     const [holder, early, late] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     expect([holder.tryAcquire(), early.shareSpin(10), early.held()]).toEqual([true, false, false]);
     holder.release();
-    expect([early.tryShare(), early.isSought()]).toEqual([true, false]);
+    expect([early.tryShare(), early.isContended()]).toEqual([true, false]);
     holder.want();
-    expect([early.isSought(), late.shareSpin(10)]).toEqual([true, false]);
+    expect([early.isContended(), late.shareSpin(10)]).toEqual([true, false]);
     early.release();
     expect(holder.tryAcquire()).toBe(true);
   });

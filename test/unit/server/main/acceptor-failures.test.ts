@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { answeringFailures } from '../../../../src/server/main/acceptor-failures.ts';
+import { withErrorReplies } from '../../../../src/server/main/acceptor-failures.ts';
 import type { MessageHandlers } from '../../../../src/server/threads/message-handlers.ts';
 import type { FromWorker } from '../../../../src/server/threads/thread-messages.ts';
 
@@ -13,7 +13,7 @@ function failingAcceptor(holdsLatch = false) {
   };
   const rejects = async (): Promise<void> => throws();
   const own = { 'shuffle-clients': throws, cluster: rejects, reload: rejects };
-  const handlers = answeringFailures(
+  const handlers = withErrorReplies(
     own as unknown as MessageHandlers<FromWorker>,
     { cluster: ({ orders }) => orders.length },
     {

@@ -135,7 +135,7 @@ class World {
         () => this.uptimeMs,
       ),
       loadMeter: { recordBatch() {} },
-      sendAway() {},
+      transferConnection() {},
       readClock: () => this.nowMs,
       forget: () => {},
       logClosing: (_, before, after) => this.log.push(before + after),

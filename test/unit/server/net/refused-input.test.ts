@@ -22,7 +22,7 @@ test('a refused push cuts the output, even if later pushes would fit', () => {
   pushes.add(BYTES, 0, 100, -1);
   pushes.add(BYTES, 0, 10, -1);
   pushes.moveTo(reply, new BatchEffects(1));
-  expect(reply.isCut).toBe(true);
+  expect(reply.isTruncated).toBe(true);
 });
 
 test('a refused packet ends the link of the cluster bus', async () => {

@@ -91,10 +91,10 @@ test("a snapshot does not move the cursor of a replica that reuses the requester
 test('clients that wait for the same changes share one GETACK', () => {
   const [log, other] = openLog();
   append(log, 10);
-  log.askFor(log.changedNow());
+  log.requestAck(log.changedNow());
   const head = log.headNow();
-  other.askFor(other.changedNow());
-  expect([head > 10, log.askForAll(), log.headNow()]).toEqual([true, 10, head]);
+  other.requestAck(other.changedNow());
+  expect([head > 10, log.requestFinalAck(), log.headNow()]).toEqual([true, 10, head]);
 });
 
 test('with appendfsync always, the stream is sent only up to the synced position, even during writes', () => {

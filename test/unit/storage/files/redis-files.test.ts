@@ -10,8 +10,8 @@ import {
   type StateSource,
 } from '../../../../src/storage/files/data-set.ts';
 import { surveyRecords } from '../../../../src/storage/files/record-survey.ts';
-import { fenceOffRedis, withoutFence } from '../../../../src/storage/files/redis-fence.ts';
-import { findRedisJournal, knowsRedisFiles } from '../../../../src/storage/files/redis-files.ts';
+import { writeRedisGuard, withoutGuardLine } from '../../../../src/storage/files/redis-guard.ts';
+import { findRedisJournal, areRedisFilesUnchanged } from '../../../../src/storage/files/redis-files.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { JournalWorld, placeIn } from './journal-world.ts';
 
@@ -55,7 +55,7 @@ function survey(files: MemoryFiles, path: string) {
 
 function contentOf(files: MemoryFiles): Map<string, string> {
   return new Map(
-    [MANIFEST, BASE, INCREMENT].map((path) => [path, withoutFence(files.content(path)).toString('latin1')]),
+    [MANIFEST, BASE, INCREMENT].map((path) => [path, withoutGuardLine(files.content(path)).toString('latin1')]),
   );
 }
 
@@ -137,7 +137,7 @@ describe('a data set next to Redis files', () => {
     const files = redisDirectory();
     const [lines, found] = [files.content(MANIFEST).toString(), findRedisJournal(placeIn(files))];
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
-    fenceOffRedis(placeIn(files));
+    writeRedisGuard(placeIn(files));
     expect(
       files
         .content(MANIFEST)
@@ -146,7 +146,7 @@ describe('a data set next to Redis files', () => {
     ).toBe(`fence\n${lines}`);
     expect(findRedisJournal(placeIn(files))).toEqual(found);
     files.setContent(MANIFEST, Buffer.from(lines));
-    expect(knowsRedisFiles(placeIn(files))).toBe(true);
+    expect(areRedisFilesUnchanged(placeIn(files))).toBe(true);
   });
 
   test('a manifest with only the fence is no file of Redis', () => {
@@ -159,16 +159,16 @@ describe('a data set next to Redis files', () => {
   test('recognizes the files that it imported, also in a copy, and detects changes to them', () => {
     const files = redisDirectory();
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
-    expect(knowsRedisFiles(placeIn(files.clone()))).toBe(true);
+    expect(areRedisFilesUnchanged(placeIn(files.clone()))).toBe(true);
     files.setContent(INCREMENT, Buffer.concat([files.content(INCREMENT), Buffer.from(record('SET', 'a', '2'))]));
-    expect(knowsRedisFiles(placeIn(files))).toBe(false);
+    expect(areRedisFilesUnchanged(placeIn(files))).toBe(false);
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
-    expect(knowsRedisFiles(placeIn(files))).toBe(true);
+    expect(areRedisFilesUnchanged(placeIn(files))).toBe(true);
     const alone = new MemoryFiles();
     replaceDataSet(placeIn(alone), { shards: 2 }, SOURCE);
-    expect(knowsRedisFiles(placeIn(alone))).toBe(true);
+    expect(areRedisFilesUnchanged(placeIn(alone))).toBe(true);
     for (const [path, content] of contentOf(files)) alone.setContent(path, Buffer.from(content, 'latin1'));
-    expect(knowsRedisFiles(placeIn(alone))).toBe(false);
+    expect(areRedisFilesUnchanged(placeIn(alone))).toBe(false);
   });
 
   test.each([0, 1, 3])(
@@ -196,7 +196,7 @@ describe('a data set next to Redis files', () => {
         expect(contentOf(after)).toEqual(untouched);
         seen.add(String(dataSet?.shards));
         if (dataSet?.shards === 2) {
-          expect(knowsRedisFiles(placeIn(after))).toBe(true);
+          expect(areRedisFilesUnchanged(placeIn(after))).toBe(true);
           expect(new JournalWorld(after, 2).replayed).toEqual([['0 SET k v'], ['0 SET k v']]);
           // Reading the data set again, as after an interrupted start, gives the same result.
           expect(readDataSet(placeIn(after))).toEqual(dataSet);

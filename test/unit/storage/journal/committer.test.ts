@@ -272,7 +272,7 @@ describe('syncs requested by durability rules', () => {
     append(0);
     nowMs += 1000;
     expect(syncsOf(() => committer.tick())).toEqual([]);
-    control.setRulesPromise(true);
+    control.setRulesRequireSync(true);
     nowMs += 1000;
     expect(syncsOf(() => committer.tick())).toEqual(['0']);
   });

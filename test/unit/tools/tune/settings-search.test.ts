@@ -1,9 +1,9 @@
 /** Tests the search and its report on a simulated machine. */
 import { expect, test } from 'vitest';
 import type { Trial } from '../../../../src/tools/tune/comparison.ts';
-import { inTurns } from '../../../../src/tools/tune/rounds.ts';
+import { runInterleaved } from '../../../../src/tools/tune/rounds.ts';
 import { type SearchPlan, searchSettings } from '../../../../src/tools/tune/settings-search.ts';
-import { baselineOf, type TrialSettings, usualChoices } from '../../../../src/tools/tune/trial-settings.ts';
+import { baselineOf, type TrialSettings, defaultChoices } from '../../../../src/tools/tune/trial-settings.ts';
 import {
   configLines,
   doubtsOf,
@@ -15,7 +15,7 @@ import { GOALS, verdictOf } from '../../../../src/tools/tune/verdict.ts';
 
 const goal = GOALS.throughput;
 const PLAN: SearchPlan = {
-  choices: usualChoices(8),
+  choices: defaultChoices(8),
   fsync: ['everysec', 'always', 'off'],
   goal,
   budgetMs: 120_000,
@@ -112,7 +112,7 @@ test('noise and a saturated generator are reported', async () => {
 
 test('each round starts with a different candidate', async () => {
   let turn = 0;
-  expect(await inTurns(['a', 'b'], 3, async () => turn++)).toEqual([
+  expect(await runInterleaved(['a', 'b'], 3, async () => turn++)).toEqual([
     [0, 3, 4],
     [1, 2, 5],
   ]);

@@ -4,7 +4,7 @@ import { keysThatFit } from '../../../../src/tools/tune/machine-capacity.ts';
 import { adviceFor, type MachineFacts } from '../../../../src/tools/tune/machine-facts.ts';
 import { activeClients, hotKeysOf, workloadBetween } from '../../../../src/tools/tune/recorder.ts';
 import { parseTuneOptions } from '../../../../src/tools/tune/tune-options.ts';
-import { USUAL_WORKLOAD } from '../../../../src/tools/tune/workload.ts';
+import { DEFAULT_WORKLOAD } from '../../../../src/tools/tune/workload.ts';
 
 test.each([
   ['--clients 0', 'from 1 to'],
@@ -83,8 +83,8 @@ test.each([
 });
 
 test('the number of keys is limited so that the data of all servers fits in memory and on disk', () => {
-  expect(keysThatFit(USUAL_WORKLOAD, GOOD, 4, 10)).toBe(USUAL_WORKLOAD.keys);
-  const large = { ...USUAL_WORKLOAD, valueBytes: 1 << 20 };
+  expect(keysThatFit(DEFAULT_WORKLOAD, GOOD, 4, 10)).toBe(DEFAULT_WORKLOAD.keys);
+  const large = { ...DEFAULT_WORKLOAD, valueBytes: 1 << 20 };
   expect(keysThatFit(large, GOOD, 4, 86_400)).toBe(512);
   expect(keysThatFit(large, { ...GOOD, diskFreeBytes: 2 ** 30 }, 4, 86_400)).toBe(64);
   expect(() => keysThatFit({ ...large, pipeline: 1000 }, GOOD, 4, 10)).toThrow('would not fit');

@@ -30,7 +30,7 @@ export function textOfBytes(bytes: Bytes): string | null {
 }
 
 // This matches control characters, and those that change the direction or the width of the text around them.
-const UNSEEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
+const NON_PRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
 const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 function escapeCharacter(char: string): string {
@@ -44,7 +44,7 @@ function escapeByte(byte: string): string {
 /** Formats the bytes as one line for display. Non-printable characters are escaped (`\n`, `\x00`). */
 export function shownBytes(bytes: Bytes): string {
   const text = textOfBytes(bytes);
-  if (text !== null) return text.replace(UNSEEN, escapeCharacter);
+  if (text !== null) return text.replace(NON_PRINTABLE, escapeCharacter);
   return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? escapeByte(byte));
 }
 

@@ -56,17 +56,17 @@ export class LiveStats {
   constructor(api: ServerApi, onLoginRefused: (error: LoginError) => void) {
     this.api = api;
     this.onLoginRefused = onLoginRefused;
-    document.addEventListener('visibilitychange', this.hurry);
+    document.addEventListener('visibilitychange', this.pollIfVisible);
     void this.poll();
   }
 
   stop(): void {
     this.isStopped = true;
     clearTimeout(this.timer);
-    document.removeEventListener('visibilitychange', this.hurry);
+    document.removeEventListener('visibilitychange', this.pollIfVisible);
   }
 
-  private readonly hurry = (): void => {
+  private readonly pollIfVisible = (): void => {
     if (document.hidden || this.timer === 0) return;
     clearTimeout(this.timer);
     void this.poll();

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
-import { isSoundCompactList } from '../../../../../src/storage/types/encodings/compact-element.ts';
+import { isValidCompactList } from '../../../../../src/storage/types/encodings/compact-element.ts';
 import { CompactList } from '../../../../../src/storage/types/encodings/compact-list.ts';
 import { LIST_NODE, ListNodes } from '../../../../../src/storage/types/lists/list-nodes.ts';
 
@@ -167,20 +167,20 @@ describe('a compact list', () => {
     for (const text of ['abc', '12', 'x'.repeat(200), '123456789012'])
       h = list.append(h, Buffer.from(text), 0, text.length);
     const bytes = Buffer.from(list.arena.buf[h >>> SEGMENT_SHIFT].subarray(list.base(h), list.base(h) + list.bytes(h)));
-    expect(isSoundCompactList(bytes, 0, bytes.length)).toBe(true);
+    expect(isValidCompactList(bytes, 0, bytes.length)).toBe(true);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const damaged = Buffer.from(bytes);
         damaged[at] ^= flip;
         // The list is either rejected or can be traversed within its bounds.
-        if (!isSoundCompactList(damaged, 0, damaged.length)) return;
+        if (!isValidCompactList(damaged, 0, damaged.length)) return;
         const other = list.createFrom(damaged, 0, damaged.length);
         list.check(other);
         contents(list, other);
         list.arena.release(other);
       }),
     );
-    for (let cut = 0; cut < bytes.length; cut++) expect(isSoundCompactList(bytes, 0, cut)).toBe(false);
+    for (let cut = 0; cut < bytes.length; cut++) expect(isValidCompactList(bytes, 0, cut)).toBe(false);
   });
 });
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
-import { IntSet, isSoundIntSet } from '../../../../../src/storage/types/encodings/int-set.ts';
+import { IntSet, isValidIntSet } from '../../../../../src/storage/types/encodings/int-set.ts';
 
 const number = fc.oneof(
   fc.bigInt({ min: -40n, max: 40n }),
@@ -83,7 +83,7 @@ describe('a set of integers', () => {
 });
 
 test('untrusted bytes are validated', () => {
-  const sound = (hex: string) => isSoundIntSet(Buffer.from(hex, 'hex'), 0, hex.length / 2);
+  const sound = (hex: string) => isValidIntSet(Buffer.from(hex, 'hex'), 0, hex.length / 2);
   expect(sound('020000000200000001000200')).toBe(true);
   expect(sound('020000000200000002000100')).toBe(false);
   expect(sound('020000000200000002000200')).toBe(false);

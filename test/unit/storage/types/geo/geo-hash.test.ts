@@ -106,7 +106,7 @@ describe('geo search', () => {
             clamped(lat + dy * scale, MAX_LATITUDE),
           ];
           shape.polygon = new GeoPolygon(Float64Array.from(corners.flatMap(at)));
-          [shape.longitude, shape.latitude] = shape.polygon.middle();
+          [shape.longitude, shape.latitude] = shape.polygon.centroid();
           shape.cover();
           for (const place of places) {
             const score = scoreOf(...at(place));

@@ -7,7 +7,7 @@ import {
   isHyperLogLog,
   REGISTERS,
   rememberCardinality,
-  rememberedCardinality,
+  cachedCardinality,
   setDenseRegister,
 } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log.ts';
 import { HyperLogLogScratch } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log-scratch.ts';
@@ -72,7 +72,7 @@ function heightsOf(scratch: HyperLogLogScratch): Uint8Array {
     const walk = new RunWalk();
     walk.start(scratch.buf, 0, scratch.length);
     while (walk.next()) heights.fill(walk.height, walk.first, walk.first + walk.length);
-    expect(walk.isWhole()).toBe(true);
+    expect(walk.isComplete()).toBe(true);
   }
   return heights;
 }
@@ -199,7 +199,7 @@ describe('registers', () => {
       [2, 1],
       [0, REGISTERS - 10],
     ]);
-    expect(walk.isWhole()).toBe(true);
+    expect(walk.isComplete()).toBe(true);
   });
 
   test('the last dense register stays within the value', () => {
@@ -245,7 +245,7 @@ test('estimates are within 3%, and can be cached', () => {
   histogram.registers[0] = REGISTERS;
   expect(histogram.cardinality()).toBe(0);
   rememberCardinality(scratch.buf, 0, 2 ** 40 + 5);
-  expect(rememberedCardinality(scratch.buf, 0)).toBe(2 ** 40 + 5);
-  scratch.forgetCardinality();
-  expect(rememberedCardinality(scratch.buf, 0)).toBe(-1);
+  expect(cachedCardinality(scratch.buf, 0)).toBe(2 ** 40 + 5);
+  scratch.invalidateCachedCardinality();
+  expect(cachedCardinality(scratch.buf, 0)).toBe(-1);
 });

@@ -81,7 +81,7 @@ function axesOf(
     size: 28,
     gap: 8,
     // Hide labels at either end of the axis that would be clipped.
-    filter: (chart, times) => times.map((one) => (hasCapacity(chart, one) ? one : null)),
+    filter: (chart, times) => times.map((one) => (labelFits(chart, one) ? one : null)),
     values: (_, times: (number | null)[]) =>
       times.map((one) => (one === null ? '' : clockTime(one * 1000).replace(/:00$/, ''))),
   };
@@ -98,7 +98,7 @@ function axesOf(
   return [time, value];
 }
 
-function hasCapacity(chart: uPlot, time: number): boolean {
+function labelFits(chart: uPlot, time: number): boolean {
   const position = chart.valToPos(time, 'x');
   return position > HALF_TIME && position < chart.over.clientWidth - HALF_TIME + RIGHT;
 }

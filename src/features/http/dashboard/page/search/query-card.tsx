@@ -6,12 +6,12 @@ import { KeyLink } from '../key-link.tsx';
 import { Refusal } from '../refusal.tsx';
 import { type Login, type Reply, ServerApi } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
-import { commandOf, type IndexInfo, PAGE_ROWS, type Question, type ResultPage, resultPageOf } from './search-model.ts';
+import { commandOf, type IndexInfo, PAGE_ROWS, type SearchRequest, type ResultPage, resultPageOf } from './search-model.ts';
 
 const SHOWN_BYTES = 200;
 
 /** Builds the query from the form. Returns an Error if the input is invalid. */
-function questionOf(form: FormData): Question | Error {
+function questionOf(form: FormData): SearchRequest | Error {
   const steps = wordsOf(String(form.get('steps')));
   if (steps === null) return new Error('A quote in the steps is not closed.');
   if (steps.some((word) => /^withcursor$/i.test(word))) return new Error('Use the console for cursors.');
@@ -21,9 +21,9 @@ function questionOf(form: FormData): Question | Error {
 
 /** Runs one query at a time as the user of `login`. Unlike the page's own requests, it counts as load in the charts. */
 export function QueryCard({ login, index }: { login: Login; index: IndexInfo }) {
-  const [outcome, setOutcome] = useState<{ question: Question; page: ResultPage } | Error | null>(null);
+  const [outcome, setOutcome] = useState<{ question: SearchRequest; page: ResultPage } | Error | null>(null);
   const [isRunning, setIsRunning] = useState(false);
-  const ask = async (question: Question | Error) => {
+  const ask = async (question: SearchRequest | Error) => {
     if (isRunning) return;
     if (question instanceof Error) return setOutcome(question);
     setIsRunning(true);
@@ -45,7 +45,7 @@ export function QueryCard({ login, index }: { login: Login; index: IndexInfo }) 
   );
 }
 
-function QueryForm({ isRunning, onAsk }: { isRunning: boolean; onAsk: (question: Question | Error) => void }) {
+function QueryForm({ isRunning, onAsk }: { isRunning: boolean; onAsk: (question: SearchRequest | Error) => void }) {
   return (
     <form
       onSubmit={(event) => {
@@ -78,9 +78,9 @@ function shownValue(value: Reply | undefined): string {
 }
 
 interface ResultProps {
-  readonly question: Question;
+  readonly question: SearchRequest;
   readonly page: ResultPage;
-  readonly onAsk: (question: Question) => void;
+  readonly onAsk: (question: SearchRequest) => void;
 }
 
 function Result({ question, page, onAsk }: ResultProps) {

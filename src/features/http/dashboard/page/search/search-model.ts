@@ -26,7 +26,7 @@ export interface IndexInfo {
   readonly fields: readonly IndexField[];
 }
 
-export interface Question {
+export interface SearchRequest {
   readonly query: Bytes;
   readonly dialect: string;
   /** The arguments of the aggregation pipeline. If there are none, the query is run as FT.SEARCH. */
@@ -75,7 +75,7 @@ function shownFields({ fields }: IndexInfo): Bytes[] {
 /**
  * Returns FT.AGGREGATE if the query has steps, otherwise FT.SEARCH. Both request PAGE_ROWS rows, starting at `offset`.
  */
-export function commandOf(index: IndexInfo, { query, dialect, steps, offset }: Question): Command {
+export function commandOf(index: IndexInfo, { query, dialect, steps, offset }: SearchRequest): Command {
   const page = ['LIMIT', offset, PAGE_ROWS, 'DIALECT', dialect];
   if (steps.length > 0) return ['FT.AGGREGATE', index.name, query, 'WITHCOUNT', ...steps, ...page];
   const names = shownFields(index);
@@ -83,7 +83,7 @@ export function commandOf(index: IndexInfo, { query, dialect, steps, offset }: Q
 }
 
 /** Reads the reply to the command of `commandOf`. */
-export function resultPageOf(index: IndexInfo, { steps }: Question, reply: Reply): ResultPage {
+export function resultPageOf(index: IndexInfo, { steps }: SearchRequest, reply: Reply): ResultPage {
   const [total, ...items] = reply as [number, ...Reply[]];
   if (steps.length > 0) {
     const rows = items.map((row) => ({ key: null, values: new Map(pairsOf(row)) }));

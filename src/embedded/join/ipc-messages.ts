@@ -1,0 +1,129 @@
+/**
+ * The IPC protocol between the owner of a directory and joining processes. Messages are lines of JSON, until a
+ * connection switches to RESP. The first message selects the connection type:
+ *
+ *   join           joiner: join ──► owner: prove, with its secret ──► joiner creates the requested proof file, and sends
+ *                  proved, with its settings ──► owner, once it is serving and has applied them: warnings, welcome.
+ *                  The connection stays open for ping and pong, and for a new welcome whenever its content changes.
+ *                  When it closes, the joiner knows that the owner has exited.
+ *   db             joiner: db, with the token ──► owner: `+<owner id>`. Then RESP3, with all permissions
+ *   transactions   joiner: transactions, with the token ──► owner: gateway, once the gateway listens (gateway-thread.ts).
+ *                  The joiner sends the same message to the gateway, followed by the messages of transaction-messages.ts
+ *   client         joiner: client, with the token. Then RESP, as on a TCP port
+ */
+import net from 'node:net';
+import { threadId } from 'node:worker_threads';
+import type { SizeLimits } from '../db/request-size.ts';
+import type { ExplicitSettings } from './shared-settings.ts';
+
+/** The protocol version. Processes with different package versions can join each other if this number is equal. */
+export const PROTOCOL = 1;
+
+/**
+ * The last message on a `db` connection when the owner shuts down. It guarantees that an unanswered request was not
+ * executed.
+ */
+export const GOAWAY = Buffer.from('>1\r\n+leaving\r\n');
+
+/**
+ * Uniquely identifies this thread. It includes the start time, because processes in different containers can have the
+ * same PID.
+ */
+export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}`;
+
+const MAX_MESSAGE_BYTES = 1024 * 1024;
+const LF = 10;
+
+export interface Proved {
+  readonly kind: 'proved';
+  /** THIS_THREAD of the joining application. */
+  readonly thread: string;
+  readonly settings: ExplicitSettings;
+  /** True if the joiner was connected to a previous owner, and `settings` are that owner's settings. */
+  readonly isRejoin: boolean;
+  /** When the joiner started, as Unix time in ms. It is 0 for the owner's own link thread. */
+  readonly startedMs: number;
+}
+
+export type ToOwner =
+  | { kind: 'join'; protocol: number }
+  | Proved
+  | { kind: 'ping' }
+  | { kind: 'db' | 'client' | 'transactions'; token: string };
+
+export interface Welcome {
+  readonly kind: 'welcome';
+  /** Authenticates further connections to this owner. */
+  readonly token: string;
+  /** The settings that the next owner inherits. */
+  readonly settings: ExplicitSettings;
+  /**
+   * True for the most recently started joiner. It should become the next owner, because a rolling reload replaces it
+   * last, if at all.
+   */
+  readonly isSuccessor: boolean;
+  readonly host: string;
+  readonly port: number;
+  readonly password: string;
+  readonly limits: SizeLimits;
+}
+
+export type FromOwner =
+  | Welcome
+  | { kind: 'prove'; nonce: string; secret: string }
+  | { kind: 'pong' | 'gateway' }
+  | { kind: 'warning'; text: string }
+  | { kind: 'refusal'; text: string };
+
+/** The owner's socket address and token, with which a joined process opens further connections. */
+export interface Endpoint {
+  readonly address: string;
+  readonly token: string;
+}
+
+/** Writes one message as a line of JSON. A failure is emitted as an 'error' event of the socket. */
+export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): void {
+  socket.write(`${JSON.stringify(message)}\n`);
+}
+
+/** Opens a connection to the owner. The caller must handle the event 'error'. */
+export function connectToOwner({ address, token }: Endpoint, kind: 'db' | 'client' | 'transactions'): net.Socket {
+  const socket = net.connect(address);
+  sendMessage(socket, { kind, token });
+  return socket;
+}
+
+/**
+ * Resolves with the next message, or with null if the connection closes or the line is too long or not JSON. Leaves the
+ * socket paused, with any bytes after the message still unread.
+ */
+export function nextMessage<Message extends ToOwner | FromOwner>(socket: net.Socket): Promise<Message | null> {
+  if (socket.destroyed || socket.readableEnded) return Promise.resolve(null);
+  const { promise, resolve } = Promise.withResolvers<Message | null>();
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  const finish = (message: Message | null): void => {
+    socket.pause().off('data', onData).off('end', onEnd).off('close', onEnd);
+    resolve(message);
+  };
+  const onEnd = (): void => finish(null);
+  const onData = (chunk: Buffer): void => {
+    const end = chunk.indexOf(LF);
+    if ((bytes += end < 0 ? chunk.length : end) > MAX_MESSAGE_BYTES) return finish(null);
+    parts.push(end < 0 ? chunk : chunk.subarray(0, end));
+    if (end < 0) return;
+    finish(parsed(Buffer.concat(parts)) as Message | null);
+    if (end + 1 < chunk.length) socket.unshift(chunk.subarray(end + 1));
+  };
+  socket.on('data', onData).on('end', onEnd).on('close', onEnd).resume();
+  return promise;
+}
+
+function parsed(line: Buffer): unknown {
+  try {
+    return JSON.parse(line.toString());
+  } catch {
+    // Invalid JSON needs no error response. The caller closes the connection.
+    return null;
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Executes pipeline batches. In a *pipeline batch*, consecutive single-key commands run under one acquisition of the
+ * latches of all their shards. For clients, PipelineBatch selects the commands of each batch.
+ *
+ *   collect ──► begin ──► run ──► end
+ *
+ * The latches are acquired and the operation is set up only once, because the values that `begin` reads cannot change
+ * while a latch is held (rule "decide under the latch"). The state word is the exception, since a command can exhaust
+ * the snapshot memory, so it is checked after each command.
+ *
+ * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it ran alone. All
+ *              commands of a batch see the same time.
+ * Invariant 2: a batch ends after a command whose latch another thread is waiting for, or whose reply is an error or
+ *              large. It also ends once its timed commands, which include all slow commands, exceed MAX_MS.
+ * Invariant 3: writes to a shard with blocked clients get a separate batch, because serving those clients can require
+ *              more latches.
+ */
+
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { ShardSet } from '../../storage/shard/shard-set.ts';
+import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { Session } from '../api/session/session.ts';
+import { DONE } from '../api/session/verdict.ts';
+import type { CommandStats } from '../stats/command-stats.ts';
+import { FIRST_ATTEMPT } from './attempt.ts';
+import { BatchedCalls, type CallStatistics } from './call-statistics.ts';
+import { SPIN_MICROS } from './command-latches.ts';
+import type { Executor } from './executor.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
+
+/** The maximum time that timed commands may hold the latches, in ms. It equals the time that other threads spin. */
+const MAX_MS = SPIN_MICROS / 1000;
+const WAITERS = INTEREST.waiters;
+const NO_OPEN_CALL = -1;
+
+export interface PipelineBatchRunnerDeps {
+  executor: Executor;
+  reply: ReplyWriter;
+  commandStats: CommandStats;
+  calls: CallStatistics;
+}
+
+/** Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `end`. */
+export class PipelineBatchRunner {
+  /** False if the last batch stopped for a reason that the dispatcher must handle before the next command. */
+  continues = false;
+  /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
+  needsExclusive = false;
+  /** The offset of the last command's reply in the reply buffer. */
+  lastReplyAt = 0;
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly reply: ReplyWriter;
+  private readonly latches: readonly Latch[];
+  private readonly calls: CallStatistics;
+  private readonly batchedCalls: BatchedCalls;
+  /** The latched shards. `ctx.held` contains only the shard of the running command. */
+  private readonly shards: Int32Array;
+  private shardCount = 0;
+  private readonly collected = new ShardSet();
+  private isShared = false;
+  private gateBits = 0;
+  /**
+   * The result of `beginCall` if the last command's accounting is deferred until the latches are released, otherwise
+   * NO_OPEN_CALL.
+   */
+  private openCallBegan = NO_OPEN_CALL;
+
+  constructor({ executor, reply, commandStats, calls }: PipelineBatchRunnerDeps) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.reply = reply;
+    this.latches = executor.latching.latches;
+    this.calls = calls;
+    this.batchedCalls = new BatchedCalls(calls.timing, commandStats, executor.ctx);
+    this.shards = new Int32Array(this.ctx.shards);
+  }
+
+  /**
+   * Selects the commands of the next batch from the range [from, end), and writes their shards to `ctx.held` in
+   * ascending order. An exclusive batch covers at most `maxShards` shards. Returns the index after its last command.
+   */
+  collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maxShards = this.ctx.shards): number {
+    const { ctx, collected } = this;
+    const first = args[from].keyShard;
+    let shardsLeft = !isShared && this.hasWaiters(first) ? 0 : maxShards - 1;
+    collected.clear();
+    collected.add(first);
+    let next = from + 1;
+    for (; next < end; next++) {
+      const shard = args[next].keyShard;
+      if (!isShared && !collected.has(shard) && (shardsLeft-- === 0 || this.hasWaiters(shard))) break;
+      collected.add(shard);
+    }
+    ctx.heldCount = collected.writeTo(ctx.held);
+    return next;
+  }
+
+  /** Returns true if clients are blocked on keys of the shard. Without the shard's latch this is only a hint. */
+  private hasWaiters(shard: number): boolean {
+    return (this.ctx.headerWords[shard][SHARD.interest] & WAITERS) !== 0;
+  }
+
+  /**
+   * Acquires the collected latches. `args` is the first command; see `Executor.acquire` for `writes` and `gateBits`.
+   * Returns false, with no latch held, if the commands may have to wait or the state has changed.
+   */
+  begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
+    const { executor, ctx } = this;
+    ctx.reads?.begin(session, false);
+    const result = isShared
+      ? executor.acquireShared(gateBits, FIRST_ATTEMPT)
+      : executor.acquire(writes, gateBits, FIRST_ATTEMPT);
+    if (result !== DONE) return false;
+    if (!this.beginOperation(session, args, isShared)) {
+      executor.latching.release();
+      return false;
+    }
+    for (let i = 0; i < ctx.heldCount; i++) {
+      this.shards[i] = ctx.held[i];
+      if (ctx.rules === null) executor.touch(ctx.held[i]);
+    }
+    this.shardCount = ctx.heldCount;
+    ctx.heldCount = 1;
+    this.isShared = isShared;
+    this.gateBits = gateBits;
+    this.needsExclusive = false;
+    return true;
+  }
+
+  private beginOperation({ db, noTouch }: Session, args: Args, isShared: boolean): boolean {
+    const { executor, ctx, reply } = this;
+    if (isShared) return executor.sharedReads.begin(args, reply, db, noTouch);
+    ctx.begin(args, reply, db, executor.enterShards(), noTouch);
+    return !executor.isAhead && !executor.hasSettlingOrKeyLocks && (ctx.heldCount === 1 || (ctx.listening & WAITERS) === 0);
+  }
+
+  /**
+   * Runs the commands in the range [from, end). May stop early, for example once the reply buffer position exceeds
+   * `stopAt`. Returns the index of the first command that did not run.
+   */
+  run(session: Session, { commands, args: all }: PipelineReader, from: number, end: number, stopAt: number): number {
+    const { executor, ctx, reply, batchedCalls, gateBits } = this;
+    let i = from;
+    let continues = true;
+    for (; continues && i < end; i++) {
+      const command = commands[i]!;
+      const args = all[i];
+      const start = reply.pos;
+      const began = batchedCalls.beginCall(command, i);
+      if (!this.step(command, args)) {
+        this.needsExclusive = true;
+        break;
+      }
+      this.lastReplyAt = start;
+      if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began, i)) {
+        this.openCallBegan = began;
+        continues = false;
+        continue;
+      }
+      executor.batch.replies?.add(session, start, reply.pos);
+      continues =
+        !this.latches[args.keyShard].isContended() &&
+        executor.isStateUnchanged(gateBits) &&
+        ((ctx.listening & WAITERS) === 0 || this.canContinueAfterServing(session)) &&
+        batchedCalls.timedMs <= MAX_MS &&
+        reply.pos <= stopAt;
+    }
+    this.continues = continues;
+    return i;
+  }
+
+  /** Runs one command. Returns false if it is a read that needs an exclusive latch. */
+  private step(command: Command, args: Args): boolean {
+    const { executor, ctx } = this;
+    ctx.held[0] = ctx.shardOfArg[command.firstKey] = args.keyShard;
+    ctx.hashes[command.firstKey] = args.keyHash;
+    ctx.beginNext(args);
+    if (ctx.rules !== null) executor.touchByDurabilityRule(command, args);
+    return executor.runAndPublish(command, args, this.reply, this.isShared);
+  }
+
+  /** Returns true if the batch can continue after a command that may have served blocked clients. */
+  private canContinueAfterServing(session: Session): boolean {
+    // Serving a blocked client switched read tracking to that client, so switch it back to this session.
+    this.ctx.reads?.begin(session, false);
+    return this.isShared || this.executor.isShardUnchanged(this.shards[0]);
+  }
+
+  /** Releases the latches, and completes the accounting of the commands from index `from` to `to` - 1. */
+  end(session: Session, { commands, args }: PipelineReader, from: number, to: number): void {
+    for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();
+    if (ASSERTS_LATCHES) this.executor.latching.assertions.holdsNone('after a pipeline batch');
+    if (to === from) return;
+    this.calls.countProcessed(session, to - from, commands[to - 1]!);
+    this.batchedCalls.flush(session);
+    if (this.openCallBegan !== NO_OPEN_CALL) this.endOpenCall(session, commands[to - 1]!, args[to - 1]);
+  }
+
+  /** Completes the last command after the latches are released. Its duration includes copying large values. */
+  private endOpenCall(session: Session, command: Command, args: Args): void {
+    const { executor, reply, lastReplyAt, openCallBegan } = this;
+    this.openCallBegan = NO_OPEN_CALL;
+    if (executor.large.active) executor.finishLarge(reply, lastReplyAt, command);
+    executor.batch.replies?.add(session, lastReplyAt, reply.pos);
+    this.calls.endCall(session, command, args, reply, lastReplyAt, openCallBegan);
+  }
+}

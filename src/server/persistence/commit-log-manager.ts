@@ -1,0 +1,157 @@
+/**
+ * Creates the commit log (src/storage/journal/commit-log.ts) on demand, once a group commit has found that it could use
+ * one. Runs on the acceptor.
+ */
+import { fstatSync, statfsSync, statSync } from 'node:fs';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { closeQuietly, errnoText, removeQuietly, systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
+import { commitLogPath, createCommitLog } from '../../storage/files/commit-log-file.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { type DataSetLocation, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { dataSetLocation } from './data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import type { Snapshots } from './snapshots.ts';
+
+/** How long to wait after a failure before the next attempt or warning. */
+const RETRY_MS = 60_000;
+/**
+ * The free disk space required to create the log. The log must not use up the last space, because client writes would
+ * then fail.
+ */
+const MIN_FREE_BYTES = 16 * 2 ** 20;
+
+export interface CommitLogDeps {
+  host: Host;
+  settings: SettingsStore;
+  log: Log;
+  access: ShardAccess;
+  memory: JournalMemory;
+  /** Runs fsync on another thread, so that a slow disk does not stop the acceptor from accepting connections. */
+  snapshots: Pick<Snapshots, 'sync'>;
+}
+
+interface LogFile {
+  readonly fd: number;
+  readonly location: DataSetLocation;
+  state: 'syncing' | 'ready' | 'in use';
+}
+
+/** Creates, closes and removes the file of the commit log. */
+export class CommitLogManager {
+  private readonly deps: CommitLogDeps;
+  private readonly control: JournalControl;
+  private file: LogFile | null = null;
+  private quietUntilMs = 0;
+
+  constructor(deps: CommitLogDeps) {
+    this.deps = deps;
+    this.control = new JournalControl(deps.memory);
+    deps.host.afterThreads(() => this.close());
+  }
+
+  /**
+   * Advances the log's life cycle by one step: creates it, puts it into use after its sync, or removes it. Called
+   * periodically.
+   */
+  tick(): void {
+    const { control } = this;
+    const { host, access } = this.deps;
+    if (this.file?.state === 'syncing') return;
+    if (this.file?.state === 'in use' && !control.hasCommitLog) {
+      this.remove();
+      this.close();
+    }
+    if (host.clock.uptimeMs() < this.quietUntilMs) return;
+    const errno = control.takeCommitLogErrno();
+    if (errno !== 0) return this.warn(errnoText(errno));
+    if (!control.wantsCommitLog || lockDataSet(access.process, WORK.commitLog) !== 0) return;
+    try {
+      if (this.file?.state === 'ready') this.use(this.file);
+      else this.create(dataSetLocation(this.deps.settings));
+    } catch (error) {
+      this.giveUp(error);
+    } finally {
+      unlockDataSet(access.process);
+    }
+  }
+
+  /**
+   * Removes the log file. The caller must have synced all open journals. The file is kept if the journals were closed
+   * without a sync, because recovery may need it.
+   */
+  remove(): void {
+    const { control, file } = this;
+    if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;
+    removeQuietly(systemFiles, commitLogPath(file.location));
+  }
+
+  private create(location: DataSetLocation): void {
+    const journalFd = this.journalFd;
+    if (journalFd < 0) return;
+    // The `dir` setting can change while the journal files stay where they are. Recovery would not find a log in
+    // another directory.
+    if (!this.hasJournals(location)) return this.warn('the AOF is not in the current dir');
+    const { bavail, bsize } = statfsSync(location.directory);
+    if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
+    this.close();
+    const fd = createCommitLog(location);
+    this.file = { fd, location, state: 'syncing' };
+    this.deps.host.watch(this.sync(this.file).catch((error) => this.giveUp(error)));
+  }
+
+  private async sync(file: LogFile): Promise<void> {
+    const { errno } = await this.deps.snapshots.sync({ fds: [file.fd], directories: [file.location.directory] });
+    if (errno !== 0) throw Object.assign(new Error(errnoText(errno)), { syscall: 'fsync' });
+    file.state = 'ready';
+  }
+
+  /**
+   * Makes the log available to group commits. Closes it instead if the data set was closed or replaced while the log
+   * was being synced.
+   */
+  private use(file: LogFile): void {
+    const { fd, location } = file;
+    if (this.journalFd < 0 || !isFileAt(fd, commitLogPath(location)) || !this.hasJournals(location))
+      return this.close();
+    file.state = 'in use';
+    this.control.useCommitLog(fd);
+  }
+
+  private get journalFd(): number {
+    const words = new JournalWords(this.deps.memory, 0);
+    return words.i32[words.fd];
+  }
+
+  private hasJournals(location: DataSetLocation): boolean {
+    return isFileAt(this.journalFd, shardFiles(location, 0, readShardManifest(location, 0)).at(-1)!.path);
+  }
+
+  private giveUp(error: unknown): void {
+    if (!(error instanceof DamageError) && !isSystemError(error)) throw error;
+    this.remove();
+    this.close();
+    this.warn(error.message);
+  }
+
+  private close(): void {
+    if (this.file !== null) closeQuietly(systemFiles, this.file.fd);
+    this.file = null;
+  }
+
+  private warn(reason: string): void {
+    const { host, log } = this.deps;
+    this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
+    log.line('warning', `The commit log (skein.commits) cannot be used, so each shard's AOF is synced separately, which is slower: ${reason}`);
+  }
+}
+
+function isFileAt(fd: number, path: string): boolean {
+  const [open, named] = [fstatSync(fd), statSync(path, { throwIfNoEntry: false })];
+  return named?.ino === open.ino && named.dev === open.dev;
+}
