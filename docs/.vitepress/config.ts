@@ -63,6 +63,39 @@ function adaptMarkdown(markdown: MarkdownRenderer): void {
       if (target !== null && !URL.canParse(target)) token.attrSet('href', asIndex(target));
     }
   });
+  labelTableCells(markdown);
+  markDiagrams(markdown);
+}
+
+/** Copies each column heading into the `data-label` attribute of the column's cells. style.css shows it on phones. */
+function labelTableCells(markdown: MarkdownRenderer): void {
+  markdown.core.ruler.push('cell-labels', ({ tokens }) => {
+    let headings: string[] = [];
+    let column = 0;
+    for (const [index, token] of tokens.entries()) {
+      if (token.type === 'table_open') headings = [];
+      if (token.type === 'tr_open') column = 0;
+      if (token.type === 'th_open') headings.push((tokens[index + 1].children ?? []).map((t) => t.content).join(''));
+      if (token.type !== 'td_open') continue;
+      const heading = headings[column++];
+      if (heading) token.attrSet('data-label', heading);
+    }
+  });
+}
+
+/**
+ * Marks plain-text code blocks that contain box-drawing characters or aligned columns as diagrams, and sets `--columns`
+ * to the length of their longest line. style.css scales diagrams to fit, and wraps all other code blocks.
+ */
+function markDiagrams(markdown: MarkdownRenderer): void {
+  const renderFence = markdown.renderer.rules.fence!;
+  markdown.renderer.rules.fence = (tokens, index, ...rest) => {
+    const { info, content } = tokens[index];
+    const html = renderFence(tokens, index, ...rest);
+    if (!['', 'text'].includes(info) || !/[─│═]|\S {2,}\S/.test(content)) return html;
+    const columns = Math.max(...content.split('\n').map((line) => line.length));
+    return `<div class="diagram" style="--columns: ${columns}">${html}</div>`;
+  };
 }
 
 /**
