@@ -7,6 +7,9 @@ import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 
 const README = readFileSync(join(PROJECT_DIRECTORY, 'README.md'), 'utf8');
+const START_GUIDE = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/start.md'), 'utf8');
+/** The tour continues where the README ends. */
+const TOUR = /^## A short tour\n.*?(?=^## )/ms.exec(START_GUIDE)![0];
 const IS_SERVER = /^(npm start|npx skein)( --|$)/;
 /** Options for `unshare`. The PID namespace ensures that all servers are killed when the shell exits. */
 const ISOLATED = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
@@ -16,9 +19,9 @@ export const canIsolateNetwork = (): boolean =>
 
 export const readmeProgram = (): string => /^```js\n(.*?)^```$/ms.exec(README)![1];
 
-/** Returns the README's commands: the lines of its shell blocks and the inline `npm` and `npx` commands. */
+/** Returns the commands of the README and the tour: the lines of shell blocks and the inline `npm` and `npx` commands. */
 function readmeCommands(isClone: boolean): string[] {
-  const found = [...README.matchAll(/^```sh\n(.*?)^```$|`(np[mx] [^`]*)`/gms)];
+  const found = [...(README + TOUR).matchAll(/^```sh\n(.*?)^```$|`(np[mx] [^`]*)`/gms)];
   const lines = found.flatMap(([, block, inText]) => (block ?? inText).split('\n'));
   return (
     lines
