@@ -5,8 +5,8 @@ const COUNT = 'REDUCE COUNT 0 AS n';
 
 export const STEPS: Section = {
   title: 'Steps of FT.AGGREGATE',
-  introduction: 'The words follow `FT.AGGREGATE i`. A reply begins with the number of rows before `LIMIT` and `MAX`.',
-  inputs: ['words'],
+  introduction: 'The arguments follow `FT.AGGREGATE i`. A reply begins with the number of rows before `LIMIT` and `MAX`.',
+  inputs: ['arguments'],
   answers: ['reply'],
   run: (server, words) => runLines(server, `FT.AGGREGATE i ${words}`),
   examples: [
@@ -17,7 +17,7 @@ export const STEPS: Section = {
       '2 (city rome n 1) (city oslo n 2)',
       'a `SORTABLE` field of hashes comes in lower case, unless it has `UNF` or `CASESENSITIVE`',
     ],
-    [`shoe LOAD 1 @city GROUPBY 1 @city ${COUNT} SORTBY 1 @city`, '2 (city Oslo n 1) (city oslo n 1)', 'or is loaded'],
+    [`shoe LOAD 1 @city GROUPBY 1 @city ${COUNT} SORTBY 1 @city`, '2 (city Oslo n 1) (city oslo n 1)', 'a loaded field keeps its case'],
     ['* GROUPBY 0 REDUCE SUM 1 @price', '1 (__generated_aliassumprice 84.5)', ''],
     [`* GROUPBY 1 @city ${COUNT} GROUPBY 0 REDUCE MAX 1 @n AS most`, '1 (most 2)', ''],
     ['* GROUPBY 1 @city LOAD 1 price', /LOAD cannot/, ''],
@@ -27,7 +27,7 @@ export const STEPS: Section = {
     ['* SORTBY 1 @price MAX 1 APPLY 1 AS a LIMIT 2 1', '3 (price 80 a 1)', ''],
     ['* LIMIT 1 1 SORTBY 1 @price MAX 2', '3 (price 9.5) (price 80)', ''],
     ['* SORTBY 1 @price LIMIT 0 1 LIMIT 1 1', '3 (price 9.5)', 'a `LIMIT` replaces one directly before it'],
-    ['* LIMIT 0 1 WITHCOUNT', '3 ()', 'counts also the rows behind `LIMIT`; `WITHOUTCOUNT` is the default'],
+    ['* LIMIT 0 1 WITHCOUNT', '3 ()', 'also counts the rows beyond `LIMIT`; `WITHOUTCOUNT` is the default'],
     ['blue APPLY @price*2 AS twice', '1 (price 9.5 twice 19)', ''],
     ['* FILTER @price>$least PARAMS 2 least 10 DIALECT 2', '1 (price 80)', ''],
     ['red ADDSCORES GROUPBY 0 REDUCE FIRST_VALUE 4 @__key BY @__score DESC AS best', '1 (best 2)', ''],
@@ -38,8 +38,8 @@ export const STEPS: Section = {
 
 export const REDUCERS: Section = {
   title: 'Reducers',
-  introduction: 'The words follow `FT.AGGREGATE i * SORTBY 1 @__key GROUPBY 0 REDUCE`.',
-  inputs: ['words'],
+  introduction: 'The arguments follow `FT.AGGREGATE i * SORTBY 1 @__key GROUPBY 0 REDUCE`.',
+  inputs: ['arguments'],
   answers: ['result'],
   run: (server, words) =>
     runLines(server, `FT.AGGREGATE i * SORTBY 1 @__key GROUPBY 0 REDUCE ${words} AS r`).map((text) =>
@@ -52,9 +52,9 @@ export const REDUCERS: Section = {
     ['SUM 1 @price', '84.5', ''],
     ['MIN 1 @price', '-5', ''],
     ['MAX 1 @price', '80', ''],
-    ['MAX 1 @name', '-inf', 'the reducers of numbers leave out other values; use `FIRST_VALUE` for texts'],
+    ['MAX 1 @name', '-inf', 'numeric reducers ignore other values; use `FIRST_VALUE` for strings'],
     ['AVG 1 @stock', '13', ''],
-    ['STDDEV 1 @stock', '14.7309198627', 'that of a sample'],
+    ['STDDEV 1 @stock', '14.7309198627', 'the sample standard deviation'],
     ['QUANTILE 2 @price 0.5', '9.5', 'exact'],
     ['TOLIST 1 @city', '(oslo rome)', 'the distinct values'],
     ['FIRST_VALUE 1 @price', '80', ''],
@@ -66,7 +66,7 @@ export const REDUCERS: Section = {
 
 export const EXPRESSIONS: Section = {
   title: 'Expressions',
-  introduction: 'They are for `APPLY` and `FILTER`. The row is that of the key `1`. Times are unix seconds, in UTC.',
+  introduction: 'Expressions are used in `APPLY` and `FILTER`. These examples use the row of key `1`. Times are Unix seconds in UTC.',
   inputs: ['expression'],
   answers: ['result'],
   run(server, expression) {
@@ -102,7 +102,7 @@ export const EXPRESSIONS: Section = {
     ['upper("äb")', 'ÄB', ''],
     ['lower("ÄB")', 'äb', ''],
     ['startswith(@tags, "sp")', '1', ''],
-    ['contains("banana", "a")', '3', 'how often'],
+    ['contains("banana", "a")', '3', 'the number of occurrences'],
     ['substr("hello", 1, 3)', 'ell', ''],
     [
       'substr("hello", -3, -1)',
@@ -112,7 +112,7 @@ export const EXPRESSIONS: Section = {
     ['format("%s:%s%%", @city, 5)', 'oslo:5%', ''],
     ['format("%d", 5)', /Unknown format/, ''],
     ['split(@tags)', '(sport e-bike)', ''],
-    ['split("a;_b", ";", "_")', '(a b)', 'the separators, and what is cut off the parts'],
+    ['split("a;_b", ";", "_")', '(a b)', 'the separators, and the characters to trim'],
     ['matched_terms()', UNSUPPORTED, ''],
     ['timefmt(1709211909)', '2024-02-29T13:05:09Z', ''],
     [
@@ -127,8 +127,8 @@ export const EXPRESSIONS: Section = {
     ],
     ['timefmt(1709211909, "%U")', UNSUPPORTED, 'any other directive'],
     ['parsetime("2024-02-29T13:05:09Z")', '1709211909', ''],
-    ['parsetime("2 Jan 70", "%d %b %y")', '86400', 'it knows `%Y %y %m %B %b %h %d %e %H %M %S %F %T %D %R`'],
-    ['minute(1709211909)', '1709211900', 'the time at which it began'],
+    ['parsetime("2 Jan 70", "%d %b %y")', '86400', 'supports `%Y %y %m %B %b %h %d %e %H %M %S %F %T %D %R`'],
+    ['minute(1709211909)', '1709211900', 'rounds down to the start of the period'],
     ['hour(1709211909)', '1709211600', ''],
     ['day(1709211909)', '1709164800', ''],
     ['month(1709211909)', '1706745600', ''],
@@ -138,6 +138,6 @@ export const EXPRESSIONS: Section = {
     ['dayofweek(1709211909)', '4', 'Sunday is 0'],
     ['dayofyear(1709211909)', '59', 'January 1 is 0'],
     ['floor(geodistance(@place, "10.75,60.91"))', '111226', 'meters'],
-    ['floor(geodistance(10.75, 60.91, @place))', '111226', 'each place is a text or two numbers'],
+    ['floor(geodistance(10.75, 60.91, @place))', '111226', 'each location is a string or two numbers'],
   ],
 };

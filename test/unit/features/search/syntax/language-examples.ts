@@ -7,7 +7,7 @@ import { runLines, type Section, UNSUPPORTED } from './examples.ts';
 export const LANGUAGES: Section = {
   title: 'Languages',
   introduction:
-    '`FT.CREATE … LANGUAGE` chooses the stems, which are those of Snowball. The stop words stay the English ones, as in Redis.',
+    '`FT.CREATE … LANGUAGE` selects the Snowball stemmer. As in Redis, the stop words remain English.',
   inputs: ['language', 'document', 'query'],
   answers: ['hits', 'hits in English'],
   run(server, language, word, query) {

@@ -11,15 +11,15 @@ const OPEN = 'FT.AGGREGATE i * SORTBY 1 @price WITHCURSOR';
 
 export const SEARCH: Section = {
   title: 'Options of FT.SEARCH',
-  introduction: 'The words follow `FT.SEARCH i`. A reply begins with the number of matches.',
-  inputs: ['words'],
+  introduction: 'The arguments follow `FT.SEARCH i`. A reply begins with the number of matches.',
+  inputs: ['arguments'],
   answers: ['reply'],
   run: (server, words) => runLines(server, `FT.SEARCH i ${words}`),
   examples: [
     ['red NOCONTENT', '2 2 1', 'the highest score comes first'],
     ['shoe NOCONTENT VERBATIM', '1 2', 'without stems'],
-    ['"the road" NOCONTENT NOSTOPWORDS', '0', 'stop words are looked for, too'],
-    ['runs NOCONTENT LANGUAGE arabic', '0', 'the language of the stems of the query; the default is that of the index'],
+    ['"the road" NOCONTENT NOSTOPWORDS', '0', 'stop words are also searched for'],
+    ['runs NOCONTENT LANGUAGE arabic', '0', 'the stemming language of the query; defaults to the index language'],
     ['runs LANGUAGE chinese', UNSUPPORTED, ''],
     ['* NOCONTENT WITHSCORES LIMIT 0 1', '3 1 1', ''],
     ['* NOCONTENT LIMIT 1 5', '3 2 3', 'the default is `0 10`'],
@@ -40,7 +40,7 @@ export const SEARCH: Section = {
     ['* SORTBY price SORTBY name', /Multiple SORTBY/, ''],
     ['* NOCONTENT WITHCOUNT', '3 1 2 3', 'the number of matches is always exact'],
     ['* NOCONTENT SORTBY price WITHOUTCOUNT LIMIT 0 1', '3 3', ''],
-    ['blue NOCONTENT TIMEOUT 60000', '1 2', 'milliseconds, or 0 for none; after them the query gets an error'],
+    ['blue NOCONTENT TIMEOUT 60000', '1 2', 'in milliseconds, or 0 for no limit; a timeout returns an error'],
     ['* DIALECT 3', UNSUPPORTED, ''],
     ['* DIALECT 4', UNSUPPORTED, ''],
     ['"red shoe" SLOP 1', UNSUPPORTED, ''],
@@ -55,15 +55,15 @@ export const SEARCH: Section = {
 
 export const CREATE: Section = {
   title: 'Options of FT.CREATE',
-  introduction: 'The words follow `FT.CREATE j`. The reply is that of the last command, or the first error.',
-  inputs: ['words', 'then'],
+  introduction: 'The arguments follow `FT.CREATE j`. The reply is that of the last command, or the first error.',
+  inputs: ['arguments', 'then'],
   answers: ['reply'],
   run: (server, words, then) => runLines(server, `FT.CREATE j ${words}${then && ` ; ${then}`}`),
   examples: [
     ['ON HASH PREFIX 2 1 3 SCHEMA name TEXT', 'FT.SEARCH j * NOCONTENT', '2 1 3', 'without `PREFIX`, all keys'],
     ['SCHEMA name AS n TEXT', 'FT.SEARCH j @n:red NOCONTENT', '1 1', ''],
     ['SCHEMA name TEXT WEIGHT 9 note TEXT', 'FT.SEARCH j red NOCONTENT', '2 1 2', ''],
-    ['SCHEMA city TAG SORTABLE UNF', 'FT.SEARCH j * NOCONTENT SORTBY city', '3 1 3 2', 'sorts with the case'],
+    ['SCHEMA city TAG SORTABLE UNF', 'FT.SEARCH j * NOCONTENT SORTBY city', '3 1 3 2', 'sorts case-sensitively'],
     ['LANGUAGE german SCHEMA name TEXT', 'FT.SEARCH j apfels NOCONTENT', '1 3', 'see [the languages](#languages)'],
     [
       'LANGUAGE german SCHEMA name TEXT',
@@ -87,7 +87,7 @@ export const CREATE: Section = {
     ['NOFREQS SCHEMA name TEXT', '', UNSUPPORTED, ''],
     ['SCHEMA name TEXT PHONETIC dm:en', '', UNSUPPORTED, ''],
     ['SCHEMA area GEOSHAPE', '', UNSUPPORTED, ''],
-    [`SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 ${VECTOR} IP`, NEAREST, '1 3 (d -5)', '1 minus the product'],
+    [`SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 ${VECTOR} IP`, NEAREST, '1 3 (d -5)', '1 minus the inner product'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 ${VECTOR} COSINE`, NEAREST, '1 1 (d 0)', ''],
     [
       `SCHEMA v VECTOR HNSW 14 TYPE FLOAT32 ${VECTOR} L2 ${GRAPH}`,
@@ -95,8 +95,8 @@ export const CREATE: Section = {
       '1 1 (d 4)',
       'see [graphs](search.md#graphs)',
     ],
-    [`SCHEMA v VECTOR FLAT 10 TYPE FLOAT32 ${VECTOR} L2 ${SIZES}`, NEAREST, '1 1 (d 4)', 'memory grows without them'],
-    [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 ${VECTOR} L2`, NEAREST, /expected size \(16\)/, 'it takes 8 bytes a number'],
+    [`SCHEMA v VECTOR FLAT 10 TYPE FLOAT32 ${VECTOR} L2 ${SIZES}`, NEAREST, '1 1 (d 4)', 'ignored: memory grows as needed'],
+    [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 ${VECTOR} L2`, NEAREST, /expected size \(16\)/, 'needs 8 bytes per dimension'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT16 ${VECTOR} L2`, '', 'OK', 'see [vector types](search.md#vector-types)'],
     [`SCHEMA v VECTOR FLAT 6 TYPE INT32 ${VECTOR} L2`, '', BAD, ''],
     [`SCHEMA v VECTOR SVS-VAMANA 6 TYPE FLOAT32 ${VECTOR} L2`, '', BAD, ''],
@@ -142,17 +142,17 @@ export const DOCUMENTS: Section = {
 
 export const CURSORS: Section = {
   title: 'Cursors',
-  introduction: `The words follow \`${OPEN}\`.`,
-  inputs: ['words', 'then'],
+  introduction: `The arguments follow \`${OPEN}\`.`,
+  inputs: ['arguments', 'then'],
   answers: ['reply'],
   run: (server, words, then) => runLines(server, `${OPEN} ${words}${then && ` ; ${then}`}`),
   examples: [
     ['COUNT 2 MAXIDLE 60000', '', '(3 (price -5) (price 9.5)) <id>', ''],
-    ['COUNT 2', 'FT.CURSOR READ i <id>', '(3 (price 80)) 0', 'the id 0 ends it'],
-    ['COUNT 1', 'FT.CURSOR READ i <id> COUNT 2', '(3 (price 9.5) (price 80)) <id>', 'a full read never does'],
+    ['COUNT 2', 'FT.CURSOR READ i <id>', '(3 (price 80)) 0', 'ID 0 means that the cursor is exhausted'],
+    ['COUNT 1', 'FT.CURSOR READ i <id> COUNT 2', '(3 (price 9.5) (price 80)) <id>', 'a full batch never returns ID 0'],
     ['COUNT 3', 'FT.CURSOR READ i <id>', '(3) 0', ''],
     ['COUNT 1', 'FT.CURSOR DEL i <id> ; FT.CURSOR READ i <id>', GONE, ''],
     ['COUNT 1', 'FT.ALTER i SCHEMA ADD more TAG ; FT.CURSOR READ i <id>', GONE, ''],
-    ['COUNT 1', 'FT.CURSOR GC i 0', /unknown subcommand/i, 'cursors that have ended are freed without it'],
+    ['COUNT 1', 'FT.CURSOR GC i 0', /unknown subcommand/i, 'finished cursors are freed automatically'],
   ],
 };

@@ -5,8 +5,8 @@ import { replyText, runLines, type Section, UNKNOWN, UNSUPPORTED, wordsOf } from
 export const SCORES: Section = {
   title: 'Scorers',
   introduction:
-    'The words follow `FT.SEARCH i query NOCONTENT WITHSCORES DIALECT 2 SCORER`. The scores are cut to three digits.',
-  inputs: ['words', 'query'],
+    'The arguments follow `FT.SEARCH i query NOCONTENT WITHSCORES DIALECT 2 SCORER`. Scores are truncated to three digits.',
+  inputs: ['arguments', 'query'],
   answers: ['reply'],
   run: (server, words, query) =>
     runLines(server, `FT.SEARCH i "${query}" NOCONTENT WITHSCORES DIALECT 2 SCORER ${words}`).map((reply) =>
@@ -30,8 +30,8 @@ export const SCORES: Section = {
 
 export const MARKS: Section = {
   title: 'Highlighting and summaries',
-  introduction: 'The words follow `FT.SEARCH i query RETURN 2 name note LIMIT 0 1 SORTBY price DESC DIALECT 2`.',
-  inputs: ['query', 'words'],
+  introduction: 'The arguments follow `FT.SEARCH i query RETURN 2 name note LIMIT 0 1 SORTBY price DESC DIALECT 2`.',
+  inputs: ['query', 'arguments'],
   answers: ['the field name', 'the field note'],
   run(server, query, words) {
     const line = `FT.SEARCH i "${query}" RETURN 2 name note LIMIT 0 1 SORTBY price DESC DIALECT 2 ${words}`;
@@ -55,8 +55,8 @@ const KEYS = 'LOAD 1 @__key';
 
 export const HYBRID: Section = {
   title: 'FT.HYBRID',
-  introduction: 'The words stand between `FT.HYBRID i` and `PARAMS 2 v <1,0>`. The answers are the rows of the reply.',
-  inputs: ['words'],
+  introduction: 'The arguments go between `FT.HYBRID i` and `PARAMS 2 v <1,0>`. The table shows the rows of the reply.',
+  inputs: ['arguments'],
   answers: ['rows'],
   run(server, words) {
     const reply = server.call(...wordsOf(`FT.HYBRID i ${words} PARAMS 2 v <1,0>`));
@@ -69,7 +69,7 @@ export const HYBRID: Section = {
     [`${NEAR} KNN 4 K 1 EF_RUNTIME 20 ${KEYS}`, '(__key 1) (__key 2)', ''],
     [`${NEAR} KNN 4 K 1 SHARD_K_RATIO 0.5 ${KEYS}`, '(__key 1) (__key 2)', 'one server finds all `K` itself'],
     [`${NEAR} RANGE 4 RADIUS 2 EPSILON 0.1 ${KEYS}`, '(__key 2) (__key 1)', ''],
-    [`${NEAR} FILTER @city:{rome} ${KEYS}`, '(__key 2) (__key 3)', 'it narrows only the search for the vector'],
+    [`${NEAR} FILTER @city:{rome} ${KEYS}`, '(__key 2) (__key 3)', 'applies only to the vector search'],
     [`${NEAR} FILTER 5 @city:{rome} POLICY BATCHES BATCH_SIZE 9 ${KEYS}`, '(__key 2) (__key 3)', ''],
     [
       'SEARCH blue SCORER DISMAX YIELD_SCORE_AS t VSIM @v $v KNN 2 K 1 YIELD_SCORE_AS s LOAD 1 @price',
@@ -125,7 +125,7 @@ export const SETTINGS: Section = {
     ['FT.CONFIG SET DEFAULT_DIALECT 2 ; CONFIG GET search-default-dialect', 'search-default-dialect 2', ''],
     ['FT.CONFIG SET DEFAULT_DIALECT 3', /between 1 and 2/, ''],
     ['FT.CONFIG SET ON_TIMEOUT RETURN', /no partial search results/, 'a query is complete or fails'],
-    ['FT.CONFIG SET MAXEXPANSIONS 200', /Invalid option/, 'like each option that Skein lacks'],
+    ['FT.CONFIG SET MAXEXPANSIONS 200', /Invalid option/, 'like every unsupported option'],
     ['FT.CONFIG HELP TIMEOUT', /wrong number of arguments/, '`FT.CONFIG HELP` lists the subcommands'],
   ],
 };

@@ -19,12 +19,12 @@ const SECTIONS = [
   ...[STEPS, REDUCERS, EXPRESSIONS, CURSORS, HYBRID, SUGGESTIONS, SETTINGS],
 ];
 
-const INTRODUCTION = `# The syntax of search
+const INTRODUCTION = `# Search syntax
 
-What Redis documents for queries, indexes and aggregations, with the answers of Skein. Each part either works or gets an error.
+This page lists the query, index and aggregation syntax that Redis documents, with Skein's replies. Each form either works or returns an error.
 [Search](search.md), [Aggregation](aggregation.md), [Relevance](relevance.md) and [Suggestions](suggestions.md) explain the commands. This page is generated from a test that runs all its examples, in \`test/unit/features/search/syntax\`.
 
-Each example begins with this data. \`<1,0>\` stands for the bytes of a vector, and a reply has parentheses around its inner arrays.`;
+Each example starts with the following data. \`<1,0>\` stands for the bytes of a vector, and nested arrays in a reply are shown in parentheses.`;
 
 const server = new SearchServer({ shards: 2, journalled: false });
 const fill = (): string[] => runLines(server, ['FLUSHALL', ...DATA].join(' ; '));
