@@ -15,11 +15,17 @@ const WRITING: NamedRuns = {
     'GET, SET, scripts and Pub/Sub over many kinds of connections',
     `${INSTALL} && node bench/server/speed/speed.ts`,
   ],
-  cores: ['throughput on all cores, compared with one worker, Redis and Valkey', `${INSTALL} && node bench/server/cores/cores.ts`],
+  cores: [
+    'throughput on all cores, compared with one worker, Redis and Valkey',
+    `${INSTALL} && node bench/server/cores/cores.ts`,
+  ],
   counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
-  footprint: ['startup cost and idle CPU of the server, and the cost of createServer()', 'node bench/server/footprint.ts'],
+  footprint: [
+    'startup cost and idle CPU of the server, and the cost of createServer()',
+    'node bench/server/footprint.ts',
+  ],
   library: [
     'server.db compared with lru-cache, lmdb, node:sqlite and ioredis',
     `${INSTALL} && node --expose-gc bench/server/library/library.ts`,
@@ -49,7 +55,10 @@ const BENCHMARKS: NamedRuns = {
   report: ['a single report for this machine, including scaling by core count', `${INSTALL} && node bench/report.ts`],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   persistence: ['the cost of durability and snapshots, and the load time', 'node bench/server/persistence.ts'],
-  pools: ['the speedup from thread pools for an AOF rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
+  pools: [
+    'the speedup from thread pools for an AOF rewrite, skein check and skein migrate',
+    'node bench/server/pools.ts',
+  ],
   limits: ['does skein tune --live identify each induced bottleneck?', 'node bench/server/planted-limits.ts'],
   'hit-ratio': ['the cache hit ratio of each eviction policy', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],

@@ -27,7 +27,8 @@ export function declarations(): BuiltFile[] {
     for (const statement of parseSync(name, text).program.body) {
       if (!('source' in statement) || !statement.source?.value.startsWith('.')) continue;
       const imported = posix.join(posix.dirname(source), statement.source.value);
-      if (imported.startsWith('..')) throw new Error(`The public types of ${source} depend on ${imported}, outside src/embedded`);
+      if (imported.startsWith('..'))
+        throw new Error(`The public types of ${source} depend on ${imported}, outside src/embedded`);
       sources.add(imported);
     }
   }

@@ -86,7 +86,8 @@ export function requireMemory(bytes: number): void {
  * MiB of growth. `heldBytes` is the list's current size.
  */
 export function requireMemoryToGrow(heldBytes: number, addedBytes: number): void {
-  if ((heldBytes % MIN_CHECKED_BYTES) + addedBytes >= MIN_CHECKED_BYTES) requireMemory(Math.max(addedBytes, MIN_CHECKED_BYTES));
+  if ((heldBytes % MIN_CHECKED_BYTES) + addedBytes >= MIN_CHECKED_BYTES)
+    requireMemory(Math.max(addedBytes, MIN_CHECKED_BYTES));
 }
 
 /**

@@ -10,9 +10,10 @@
  * Invariant 1: the committed size is updated after the buffer has grown and before `reach` returns. So when a thread
  *              receives an offset through a lock, an atomic word or a message, its views cover that offset.
  */
+
+import { HEAP_HEADROOM_BYTES, tableCapacity } from './available-memory.ts';
 import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from './shared-bytes.ts';
 import { raiseWord } from './sync/word-lock.ts';
-import { HEAP_HEADROOM_BYTES, tableCapacity } from './available-memory.ts';
 
 const COMMITTED = 0;
 const CAPACITY = 1;

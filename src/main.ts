@@ -3,8 +3,8 @@
 import nodeModule from 'node:module';
 import type { Subcommand } from './config/settings-parser.ts';
 import { startWithNotifySocket } from './env/notify-socket.ts';
-import { THREADS_SHARE_FILES } from './env/runtime.ts';
 import { reExec } from './env/re-exec.ts';
+import { THREADS_SHARE_FILES } from './env/runtime.ts';
 
 const dataTools = () => import('../workers/data-tools.ts');
 /**

@@ -13,7 +13,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';

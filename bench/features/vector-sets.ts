@@ -8,7 +8,7 @@
  * A run without options writes the tables in docs/guide/vector-sets.md.
  */
 import { parseArgs } from 'node:util';
-import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../test/support/server-command.ts';
 import { ServerGroup } from '../../test/support/server-process.ts';
@@ -166,7 +166,9 @@ async function measure(count: number, dimensions: number): Promise<Contender[]> 
   const both = [new Contender(queries), new Contender(queries)];
   await both[0].start(await bundledSkein());
   await both[1].start(peers()[0][1]);
-  await runInterleaved(both, PARTS, (one, part) => one.build((part * count) / PARTS, ((part + 1) * count) / PARTS, vectorAt));
+  await runInterleaved(both, PARTS, (one, part) =>
+    one.build((part * count) / PARTS, ((part + 1) * count) / PARTS, vectorAt),
+  );
   for (const one of both) await one.examine();
   const turns = await runInterleaved(both, Number(values.rounds), (one) => one.speedsOfTurn());
   for (const [i, one] of both.entries())

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../build/cached-build.ts';
-import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { pauseFor } from '../../test/support/wait-until.ts';
 import { defaultStart, publishedServers, type ServerSpec } from '../support/lineup.ts';

@@ -15,7 +15,7 @@ import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';
 import { withServers } from '../../src/tools/tune/run-tune.ts';
 import { ask, withLink } from '../../src/tools/tune/server-questions.ts';
 import type { TrialServers } from '../../src/tools/tune/trial-servers.ts';
-import { baselineOf, type TrialSettings, defaultChoices } from '../../src/tools/tune/trial-settings.ts';
+import { baselineOf, defaultChoices, type TrialSettings } from '../../src/tools/tune/trial-settings.ts';
 import { DEFAULT_WORKLOAD, type Workload } from '../../src/tools/tune/workload.ts';
 import { createKeys } from '../../src/tools/tune/workload-data.ts';
 import { print } from '../support/run-options.ts';

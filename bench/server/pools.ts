@@ -16,7 +16,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleServer } from '../../build/cached-build.ts';
-import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import { SKEIN } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
 import { waitUntil } from '../../test/support/wait-until.ts';

@@ -7,7 +7,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import { sumOf } from '../../src/tools/tune/workload.ts';
 import type { Command } from '../../test/support/resp-client.ts';
 import { cpuMicros } from '../support/compare-servers.ts';

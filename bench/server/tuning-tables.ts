@@ -12,10 +12,10 @@ import { machineFacts } from '../../src/tools/tune/machine-facts.ts';
 import { withServers } from '../../src/tools/tune/run-tune.ts';
 import {
   baselineOf,
+  defaultChoices,
   MAX_SHARDS,
   MAX_WORKERS,
   type TrialSettings,
-  defaultChoices,
 } from '../../src/tools/tune/trial-settings.ts';
 import { trialCells } from '../../src/tools/tune/tune-report.ts';
 import { GOALS } from '../../src/tools/tune/verdict.ts';

@@ -74,8 +74,7 @@ class Load {
   }
 
   private answered(chunk: Buffer): void {
-    if (chunk.includes('-'))
-      this.fail(new Error(`SET failed: ${chunk.toString('latin1').slice(0, 200)}`));
+    if (chunk.includes('-')) this.fail(new Error(`SET failed: ${chunk.toString('latin1').slice(0, 200)}`));
     this.answeredBytes += chunk.length;
     const acknowledged = Math.floor(this.answeredBytes / OK_BYTES);
     if (acknowledged >= this.plan.keys) this.done();

@@ -1,5 +1,5 @@
 /** Measures what one operation of a load costs each server, after a warm-up and in alternating rounds. */
-import { runInterleaved, median, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import { askInfo, withLink } from '../../src/tools/tune/server-questions.ts';
 import type { ServerProcess } from '../../test/support/server-process.ts';
 import type { RunningServer } from './lineup.ts';

@@ -6,7 +6,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 import { benchmarkArguments, type Load } from './compare-measure.ts';
 import type { Contender } from './compare-servers.ts';
 import { cpuMs } from './process-use.ts';

@@ -1,5 +1,5 @@
 /** Measures servers in rotation, and formats the medians of their results with ratios to Redis 8.8. */
-import { runInterleaved, mediansOf } from '../../src/tools/tune/rounds.ts';
+import { mediansOf, runInterleaved } from '../../src/tools/tune/rounds.ts';
 
 type Row = readonly (string | number)[];
 

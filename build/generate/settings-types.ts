@@ -34,7 +34,8 @@ function typeOf({ name, codec }: Setting): string {
 const TEXTS: Partial<Record<SettingName, string>> = {
   port: 'TCP port. 0 = pick a free port, false = do not listen on TCP.',
   dir: 'Directory for data files. Created if it does not exist. Enables `appendonly`, unless `appendonly` or `replicaof` is given.',
-  appendonly: 'Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set.',
+  appendonly:
+    'Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set.',
   replicaof: "The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`.",
   logfile: 'Log file. See also `log`.',
 };

@@ -118,7 +118,8 @@ class Walk {
     let previousKind = KIND_RESERVED;
     while (page < end) {
       const kind = this.word(page, 0) & KIND_MASK;
-      if (kind === previousKind && (kind === KIND_DIRTY || kind === KIND_CLEAN)) fail(page, 'adjacent free runs are not coalesced');
+      if (kind === previousKind && (kind === KIND_DIRTY || kind === KIND_CLEAN))
+        fail(page, 'adjacent free runs are not coalesced');
       if (isFree(kind) && !isFree(previousKind)) this.report.freeRuns++;
       previousKind = kind;
       page += this.area(page, kind);
@@ -141,7 +142,8 @@ class Walk {
     const last = page + pages - 1;
     // Most of a pool was never used, so check only the end of a long free run, from which pages are allocated.
     const from = isFree(kind) ? Math.max(page + 1, last - MAX_CHECKED_PAGES) : page + 1;
-    for (let inner = from; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'an interior page of a run has a non-zero meta word');
+    for (let inner = from; inner < last; inner++)
+      if (this.word(inner, 0) !== 0) fail(inner, 'an interior page of a run has a non-zero meta word');
     if (isFree(kind)) {
       if (this.word(last, 0) !== meta) fail(last, 'last page of a free run disagrees with the first');
       this.freeRuns.set(page, pages);
@@ -184,7 +186,8 @@ class Walk {
     let link = this.word(page, PAGE_FREE_HEAD);
     while (link !== 0) {
       const granule = link - 1;
-      if (granule % step !== 0 || granule >= bump || free.has(granule)) fail(page, `invalid free block at granule ${granule}`);
+      if (granule % step !== 0 || granule >= bump || free.has(granule))
+        fail(page, `invalid free block at granule ${granule}`);
       free.add(granule);
       const handle = (page * GRANULES_PER_PAGE + granule) | 0;
       const words = this.segments[handle >>> SEGMENT_SHIFT];
@@ -223,7 +226,8 @@ class Walk {
         previous = page;
       }
       if (runs !== ctl[CTL_BIN_RUNS + bin] || pages !== ctl[CTL_BIN_PAGES + bin]) fail(0, `bin ${bin} miscounted`);
-      if (((ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0)) fail(0, `wrong bitmap bit for bin ${bin}`);
+      if (((ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0))
+        fail(0, `wrong bitmap bit for bin ${bin}`);
     }
     if (allPages !== ctl[CTL_FREE_PAGES]) fail(0, `${allPages} free pages, control has ${ctl[CTL_FREE_PAGES]}`);
     if (slots !== ctl[CTL_FREE_SLOTS]) fail(0, `${slots} free slots, control has ${ctl[CTL_FREE_SLOTS]}`);

@@ -12,8 +12,9 @@
  * Invariant 2: before a data segment is opened, spare pages are opened up to a quarter of the data pages, if the pool
  *              has that many. So the spare pages are already committed when the OS runs out of memory.
  */
-import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
+
 import { HEAP_HEADROOM_BYTES } from '../available-memory.ts';
+import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
 import {
   MAX_SEGMENTS,
   PAGE_BYTES,
@@ -171,7 +172,8 @@ export class PoolSegments {
     const { words, memory } = this;
     const pages = memory.segmentPages[buffer];
     const count = buffer >= memory.firstSpare ? SPARE_PAGES : DATA_PAGES;
-    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), this.requiredHeadroom(words[count] + pages))) return false;
+    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), this.requiredHeadroom(words[count] + pages)))
+      return false;
     const segment = words[OPEN];
     words[BUFFERS + segment] = buffer;
     words[count] += pages;

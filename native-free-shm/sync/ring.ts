@@ -317,7 +317,8 @@ export class RingReader {
       this.partialBytes = 0;
       start += TOTAL_BYTES;
     }
-    if (this.partialBytes + end - start > this.partial.length) throw new Error('ring: fragments exceed the message length');
+    if (this.partialBytes + end - start > this.partial.length)
+      throw new Error('ring: fragments exceed the message length');
     this.buf.copy(this.partial, this.partialBytes, start, end);
     this.partialBytes += end - start;
     if ((kindWord & LAST) === 0) return;

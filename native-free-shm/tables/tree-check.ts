@@ -46,7 +46,8 @@ class TreeCheck {
     const height = word(HEIGHT);
     const count = top === 0 ? 0 : this.node(top, height);
     if (count !== word(COUNT)) throw new Error(`tree: ${count} elements, root has ${word(COUNT)}`);
-    if (top !== 0 && height > 0 && this.word(top, FILLED) < 2) throw new Error('tree: the top inner node has only one child');
+    if (top !== 0 && height > 0 && this.word(top, FILLED) < 2)
+      throw new Error('tree: the top inner node has only one child');
     if (top === 0 && height !== 0) throw new Error('tree: an empty tree has a non-zero height');
     if (this.firstLeaf !== word(FIRST_LEAF)) throw new Error('tree: the root points to the wrong first leaf');
     if (this.lastLeaf !== word(LAST_LEAF)) throw new Error('tree: the root points to the wrong last leaf');

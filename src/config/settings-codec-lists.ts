@@ -134,7 +134,9 @@ export class EventClassesCodec extends WordsCodec {
     if (!given.isSubsetOf(new Set(EVENT_LETTERS + SUBKEY_LETTERS)))
       return new Refusal("Invalid event class character. Use 'Ag$lshzxeKEtmdnoca'.");
     if (!given.isDisjointFrom(new Set(SUBKEY_LETTERS)))
-      return new Refusal('Skein does not support subkey notifications. Remove S, T, I and V if no client subscribes to them.');
+      return new Refusal(
+        'Skein does not support subkey notifications. Remove S, T, I and V if no client subscribes to them.',
+      );
     const text = [...EVENT_LETTERS].filter((letter) => given.has(letter)).join('');
     return text.startsWith(ALL_EVENTS) ? `A${text.slice(ALL_EVENTS.length).replace('a', '')}` : text;
   }

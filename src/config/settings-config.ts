@@ -48,7 +48,10 @@ export function addSettingsRules(added: SettingsRules): void {
 }
 
 /** Returns the first error that `check` finds in the rules that apply to the store, or null. */
-function firstRuleViolation(store: SettingsStore, check: (rules: SettingsRules) => string | null | undefined): string | null {
+function firstRuleViolation(
+  store: SettingsStore,
+  check: (rules: SettingsRules) => string | null | undefined,
+): string | null {
   return rules.map((one) => (one.isOn(store) ? check(one) : null)).find((error) => typeof error === 'string') ?? null;
 }
 
@@ -165,7 +168,9 @@ export function configSet(
  */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const reason = firstRuleViolation(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
+  const reason = firstRuleViolation(store, ({ fixedSettings: fixed }) =>
+    fixed?.names.includes(name) ? fixed.reason : null,
+  );
   if (reason !== null && value !== store.value(name)) return reason;
   return missingFeatureOf(setting, value);
 }

@@ -24,12 +24,9 @@ export const LOG_SETTINGS = [
     'Format of log timestamps. milliseconds = Unix time in milliseconds.',
     { implemented: true },
   ),
-  yesNo(
-    'hide-user-data-from-log',
-    'no',
-    'Omit keys, command arguments, client names and user names from the log.',
-    { implemented: true },
-  ),
+  yesNo('hide-user-data-from-log', 'no', 'Omit keys, command arguments, client names and user names from the log.', {
+    implemented: true,
+  }),
   yesNo('syslog-enabled', 'no', 'Also log to syslog.', { atStart: true }),
   text('syslog-ident', 'redis', 'Syslog identity.', { atStart: true, mayBeEmpty: true }),
   choice(

@@ -14,9 +14,16 @@ export const MEMORY_SETTINGS = [
     'Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least frequently used (lfu), random, or nearest expiry (ttl). allkeys = any key; volatile = only keys with an expiry. noeviction = reject writes that need memory.',
     { implemented: true },
   ),
-  integer('maxmemory-samples', 5, 1, INT_MAX, 'Number of keys sampled per eviction. Higher = more accurate, but slower.', {
-    implemented: true,
-  }),
+  integer(
+    'maxmemory-samples',
+    5,
+    1,
+    INT_MAX,
+    'Number of keys sampled per eviction. Higher = more accurate, but slower.',
+    {
+      implemented: true,
+    },
+  ),
   integer(
     'maxmemory-eviction-tenacity',
     10,
@@ -37,18 +44,31 @@ export const MEMORY_SETTINGS = [
     'no',
     'Free evicted values in the background. Skein always frees large values incrementally.',
   ),
-  yesNo('lazyfree-lazy-expire', 'no', 'Free expired values in the background. Skein always frees large values incrementally.'),
+  yesNo(
+    'lazyfree-lazy-expire',
+    'no',
+    'Free expired values in the background. Skein always frees large values incrementally.',
+  ),
   yesNo(
     'lazyfree-lazy-server-del',
     'no',
     'Free overwritten values in the background. Skein always frees large values incrementally.',
   ),
   yesNo('lazyfree-lazy-user-del', 'no', 'DEL works like UNLINK. Skein always frees large values incrementally.'),
-  yesNo('lazyfree-lazy-user-flush', 'no', 'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.'),
+  yesNo(
+    'lazyfree-lazy-user-flush',
+    'no',
+    'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.',
+  ),
   yesNo('activerehashing', 'yes', 'Use idle time to resize the main hash tables.'),
-  yesNo('activedefrag', 'yes', 'Defragment memory by moving values out of sparsely used pages, so that the pages can be freed.', {
-    implemented: true,
-  }),
+  yesNo(
+    'activedefrag',
+    'yes',
+    'Defragment memory by moving values out of sparsely used pages, so that the pages can be freed.',
+    {
+      implemented: true,
+    },
+  ),
   size('active-defrag-ignore-bytes', '16mb', 1, LONG_MAX, 'Fragmentation, in bytes, at which activedefrag starts.', {
     unsigned: true,
     implemented: true,

@@ -27,7 +27,10 @@ export const NETWORK_SETTINGS = [
   integer('timeout', 0, 0, INT_MAX, 'Seconds after which an idle client is disconnected. 0 = never.', {
     implemented: true,
   }),
-  text('unixsocket', '', 'Path of a Unix socket to listen on, in addition to TCP.', { atStart: true, implemented: true }),
+  text('unixsocket', '', 'Path of a Unix socket to listen on, in addition to TCP.', {
+    atStart: true,
+    implemented: true,
+  }),
   custom(
     'unixsocketperm',
     new IntegerCodec({ min: 0n, max: 0o777n, unsigned: true, form: 'octal' }),
@@ -39,7 +42,9 @@ export const NETWORK_SETTINGS = [
     atStart: true,
     implemented: true,
   }),
-  yesNo('protected-mode', 'yes', 'Reject connections from other hosts while no password is set.', { implemented: true }),
+  yesNo('protected-mode', 'yes', 'Reject connections from other hosts while no password is set.', {
+    implemented: true,
+  }),
   integer('maxclients', 10000, 1, 4294967295, 'Maximum number of client connections.', {
     unsigned: true,
     isOnlyChecked: true,

@@ -211,7 +211,10 @@ class SettingsLoader {
     const setting = settingByName(name);
     if (setting !== undefined) {
       if (!setting.codec.manyWords && rest.length !== 1) return 'wrong number of arguments';
-      const value = setting.codec.parse(setting.codec.manyWords ? splitQuotedList(rest) : rest, this.#context(setting.name));
+      const value = setting.codec.parse(
+        setting.codec.manyWords ? splitQuotedList(rest) : rest,
+        this.#context(setting.name),
+      );
       if (value instanceof Refusal) return value.reason;
       if (value !== this.#values.get(setting.name)) {
         this.#values.set(setting.name, value);
@@ -266,7 +269,8 @@ class SettingsLoader {
   #include(word: string, location: string): null {
     // Throw instead of collecting the error: a file that includes itself several times would otherwise take exponential
     // time.
-    if (this.#depth >= MAX_INCLUDE_DEPTH) throw new SettingsError(`${location}: include directives are nested too deeply`);
+    if (this.#depth >= MAX_INCLUDE_DEPTH)
+      throw new SettingsError(`${location}: include directives are nested too deeply`);
     const path = fromByteString(word);
     // Resolve the path against `dir` if `dir` was set earlier, because Redis changes its working directory when it
     // reads `dir`.

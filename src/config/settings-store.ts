@@ -8,7 +8,7 @@
  * Invariant 1: `values` and `texts` change only under the lock, while the epoch is odd. Readers take no lock (seqlock).
  * Invariant 2: decoded strings are consistent if the epoch was even and did not change during decoding.
  * Invariant 3: reading a single number never tears (aligned Float64). Several numbers are consistent only if the epoch
- * did not change.
+ *              did not change.
  */
 
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';

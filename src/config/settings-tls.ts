@@ -33,7 +33,7 @@ export const TLS_SETTINGS = [
     'tls-auth-clients-user',
     ['CN', 'URI', 'off'],
     'off',
-    "Authenticate a client as the ACL user named by its certificate: CN = the common name, URI = a URI among the subject alternative names. If no such user exists, the client starts as the default user.",
+    'Authenticate a client as the ACL user named by its certificate: CN = the common name, URI = a URI among the subject alternative names. If no such user exists, the client starts as the default user.',
     { implemented: true },
   ),
   integer(
@@ -45,9 +45,14 @@ export const TLS_SETTINGS = [
     { implemented: true },
   ),
   yesNo('tls-cluster', 'no', 'Use TLS for all links to other nodes, and for MIGRATE.', { implemented: true }),
-  text('tls-protocols', '', 'Allowed versions: any of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = TLSv1.2 and TLSv1.3.', {
-    implemented: true,
-  }),
+  text(
+    'tls-protocols',
+    '',
+    'Allowed versions: any of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = TLSv1.2 and TLSv1.3.',
+    {
+      implemented: true,
+    },
+  ),
   text('tls-ciphers', '', 'Ciphers for TLS 1.2 and older, in OpenSSL notation.', { implemented: true }),
   text('tls-ciphersuites', '', 'Cipher suites for TLS 1.3.', { implemented: true }),
   yesNo('tls-prefer-server-ciphers', 'no', "Prefer the server's order of ciphers to the client's.", {

@@ -105,7 +105,11 @@ function outage({ notReady, isPaused }: Evidence): Limit | null {
     return { kind: 'disk', reason: diskError, nextStep: 'Free space on the disk, or repair it. See the server log.' };
   if ('busy-script' in notReady) return BUSY_SCRIPT;
   if (!isPaused) return null;
-  return { kind: 'clients', reason: 'Clients are paused by CLIENT PAUSE.', nextStep: 'Wait for the timeout, or send CLIENT UNPAUSE.' };
+  return {
+    kind: 'clients',
+    reason: 'Clients are paused by CLIENT PAUSE.',
+    nextStep: 'Wait for the timeout, or send CLIENT UNPAUSE.',
+  };
 }
 
 function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit | null {
@@ -171,7 +175,11 @@ function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence)
  */
 function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   if (stuck === undefined) return null;
-  return { kind: 'slow-command', reason: stuck, nextStep: 'Check the log, and run SLOWLOG GET once the command has finished.' };
+  return {
+    kind: 'slow-command',
+    reason: stuck,
+    nextStep: 'Check the log, and run SLOWLOG GET once the command has finished.',
+  };
 }
 
 function hotSpot(evidence: Evidence): Limit | null {

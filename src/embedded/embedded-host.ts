@@ -4,9 +4,9 @@
  *
  * Invariant 1: after `end`, no server code runs, and no handle of the server keeps the process alive.
  * Invariant 2: the event loop calls server code only through `guard`, `soon`, `after` and `watch`, so server errors
- * never become uncaught exceptions of the application.
+ *              never become uncaught exceptions of the application.
  * Invariant 3: when `closed` settles, the server's threads have exited and the host holds no reference to the server.
- * The application can therefore retain the host without leaking memory.
+ *              The application can therefore retain the host without leaking memory.
  */
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';

@@ -29,11 +29,11 @@ import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { serverClosed, skeinError } from './errors.ts';
 import { addExitHook } from './exit-hooks.ts';
-import { IpcServer } from './join/ipc-server.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
-import { openDirectory, journalLocationOf } from './join/open-directory.ts';
+import { IpcServer } from './join/ipc-server.ts';
+import { journalLocationOf, openDirectory } from './join/open-directory.ts';
 import type { ExplicitSettings } from './join/shared-settings.ts';
-import { KeySnapshot, takeKeySnapshot, restoreKeySnapshot } from './key-snapshot.ts';
+import { KeySnapshot, restoreKeySnapshot, takeKeySnapshot } from './key-snapshot.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import type { ReplicaMemory } from './replica/link-view.ts';
@@ -257,7 +257,8 @@ export class EmbeddedServer implements SkeinServer {
 
   private get running(): WorkerThread {
     if (this.embeddedHost.hasEnded) throw serverClosed();
-    if (this.runner.isInTransaction) throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used inside transaction()');
+    if (this.runner.isInTransaction)
+      throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used inside transaction()');
     return this.worker!;
   }
 
@@ -291,7 +292,8 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeySnapshot)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
+    if (!(snapshot instanceof KeySnapshot))
+      throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
     await restoreKeySnapshot(() => this.running, snapshot);
   }
 

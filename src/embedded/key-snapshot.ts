@@ -6,8 +6,8 @@
  *   layout   per key: its database, and the offsets of its key, TTL and value; then the total length
  */
 
-import { copyOf } from '../../native-free-shm/bytes.ts';
 import { joinBuffers } from '../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../native-free-shm/bytes.ts';
 import { Args } from '../resp/args.ts';
 import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';

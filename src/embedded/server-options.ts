@@ -78,7 +78,8 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
       if (given === options) locations.set(setting.name, [`option ${name}`]);
     }
   for (const [name, value] of inherited) {
-    if (!values.has(name)) throw skeinError('SKEIN_INVALID_OPTION', `The previous owner's setting ${name} is not supported`);
+    if (!values.has(name))
+      throw skeinError('SKEIN_INVALID_OPTION', `The previous owner's setting ${name} is not supported`);
     values.set(name, value);
     locations.set(name, [`option ${name}`]);
   }

@@ -8,7 +8,7 @@
  *   uptime      for maintenance and time slices. It includes forward steps, and never stops
  *
  * Invariant: the words are protected by a sequence lock, whose version is odd during a write. A reader never waits for
- * the writer: it uses its previous copy of the words until the write is complete.
+ *            the writer: it uses its previous copy of the words until the write is complete.
  */
 
 import { performance } from 'node:perf_hooks';

@@ -5,7 +5,7 @@ import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { errorToSend, type SentError } from './errors.ts';
 import { type ExitRequest, exitThread, reportExit } from './exit-hooks.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
-import { type KeySnapshotData, KeySnapshot } from './key-snapshot.ts';
+import { KeySnapshot, type KeySnapshotData } from './key-snapshot.ts';
 import type { ServerOptions } from './program-api.ts';
 import { SharedClock } from './shared-clock.ts';
 

@@ -16,7 +16,7 @@ import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
 import { createExitFlag, forwardExit } from './exit-hooks.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
-import { type KeySnapshotData, KeySnapshot } from './key-snapshot.ts';
+import { KeySnapshot, type KeySnapshotData } from './key-snapshot.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { attachedReplica, type Replica, runnerFor } from './replica/replica.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
@@ -183,7 +183,8 @@ class ThreadServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeySnapshot)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
+    if (!(snapshot instanceof KeySnapshot))
+      throw skeinError('SKEIN_INVALID_ARGUMENT', 'restore() requires a result of snapshot()');
     const { bytes, layout, records } = snapshot;
     await this.call({ kind: 'restore', kept: { bytes, layout, records } });
   }

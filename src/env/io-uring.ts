@@ -111,7 +111,9 @@ export class IoUring {
     params[PARAMS.flags] = SETUP_FLAGS;
     this.fd = this.system.call(SYSTEM_CALL.setup, SUBMISSIONS, this.addressOf(params), 0n, 0);
     if (this.fd < 0)
-      throw new NoUringError('the kernel is older than 6.1, or io_uring is disabled by the kernel or a seccomp profile');
+      throw new NoUringError(
+        'the kernel is older than 6.1, or io_uring is disabled by the kernel or a seccomp profile',
+      );
     const word = (param: number): number => params[param] >> 2;
     this.at = {
       sqHead: word(PARAMS.sqHead),
@@ -152,7 +154,8 @@ export class IoUring {
     argument.set(words);
     const result = this.system.call(SYSTEM_CALL.register, this.fd, BigInt(what), this.addressOf(argument), 1);
     // Reading `argument` after the call keeps it from being garbage collected during the call.
-    if (result < 0 || argument[0] !== words[0]) this.fail('io_uring_register failed (check the locked memory limit, ulimit -l)');
+    if (result < 0 || argument[0] !== words[0])
+      this.fail('io_uring_register failed (check the locked memory limit, ulimit -l)');
   }
 
   private fail(reason: string): never {

@@ -14,6 +14,8 @@ export function reExec(path: string, args: readonly string[], env: NodeJS.Proces
     accessSync(path, constants.X_OK);
     process.execve!(path, args, env);
   } catch (error) {
-    process.stderr.write(`Skein could not re-execute itself and continues without its startup tuning: ${(error as Error).message}\n`);
+    process.stderr.write(
+      `Skein could not re-execute itself and continues without its startup tuning: ${(error as Error).message}\n`,
+    );
   }
 }

@@ -7,7 +7,8 @@ export const IS_NODE = !('bun' in process.versions || 'deno' in process.versions
 export const THREADS_SHARE_FILES = !('deno' in process.versions);
 
 /** The error message for `appendonly` in a runtime whose threads cannot share file descriptors. */
-export const NO_JOURNAL = 'appendonly does not work in Deno, whose threads cannot share files: use save, Node.js or Bun';
+export const NO_JOURNAL =
+  'appendonly does not work in Deno, whose threads cannot share files: use save, Node.js or Bun';
 
 /** True if the engine checks its latch invariants for every command. The tests set SKEIN_ASSERT_LATCHES=yes. */
 export const ASSERTS_LATCHES = process.env['SKEIN_ASSERT_LATCHES'] === 'yes';

@@ -3,7 +3,7 @@
  * cannot get that memory.
  */
 import type { ResourceLimits } from 'node:worker_threads';
-import { freeAddressBytes, committableBytes } from '../../native-free-shm/available-memory.ts';
+import { committableBytes, freeAddressBytes } from '../../native-free-shm/available-memory.ts';
 
 /**
  * The code range of each thread, which was the default up to Node.js 22. V8 would otherwise take 512 MB per thread,

@@ -12,8 +12,9 @@
  *              frame, which may be copied verbatim (journal, replicas). It is -1 for inline commands, frames with line
  *              ends other than CR LF, and renamed commands (rename-command).
  */
-import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
+
 import { newArray, newPooledBuffer } from '../../native-free-shm/available-memory.ts';
+import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { keptBytes } from './lasting-buffers.ts';
 
 const FIRST_CAPACITY = 64;

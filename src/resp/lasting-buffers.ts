@@ -3,8 +3,8 @@
  * without copying them.
  */
 
-import { copyOf } from '../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../native-free-shm/bytes.ts';
 
 const lasting = new WeakSet<ArrayBufferLike>();
 

@@ -19,8 +19,8 @@
  *              offsets.
  */
 
+import { canAllocateBuffers, newBuffer, tryAllocate } from '../../native-free-shm/available-memory.ts';
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';
-import { canAllocateBuffers, tryAllocate, newBuffer } from '../../native-free-shm/available-memory.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
 const FIRST_BYTES = 256 * 1024;

@@ -186,7 +186,15 @@ export class RequestReader {
    * Continues a multibulk frame on the slow path, keeping the `parsed` arguments that the fast path has already read.
    * `p` is the position of the next argument.
    */
-  private leaveFastPath(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
+  private leaveFastPath(
+    buf: Buffer,
+    pos: number,
+    end: number,
+    args: Args,
+    count: number,
+    parsed: number,
+    p: number,
+  ): number {
     this.kind = KIND_MULTIBULK;
     this.done = this.scanned = p - pos;
     this.lineHasNul = false;

@@ -45,7 +45,9 @@ async function contend(skein: SkeinGroup, attempt: Attempt, seconds: number): Pr
 }
 
 export async function hotKeyTable(skein: SkeinGroup, { rounds, seconds }: RunPlan): Promise<string[]> {
-  const lines = [tableHead([`one key, ${CLIENTS} clients`, 'commits per second', 'aborted', 'server CPU µs per commit'])];
+  const lines = [
+    tableHead([`one key, ${CLIENTS} clients`, 'commits per second', 'aborted', 'server CPU µs per commit']),
+  ];
   for (const [name, attempt] of Object.entries(METHODS)) {
     await contend(skein, attempt, seconds);
     const [[, { rate, aborted, servers }]] = await alternate([skein], rounds, () => contend(skein, attempt, seconds));

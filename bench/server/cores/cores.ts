@@ -15,7 +15,7 @@ import { availableParallelism } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { LoadGenerator, type Run } from '../../../src/tools/tune/load-generator.ts';
-import { runInterleaved, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';

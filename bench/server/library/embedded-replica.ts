@@ -9,7 +9,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../../build/cached-build.ts';
-import { runInterleaved, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { median, mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
@@ -154,7 +154,9 @@ try {
       measure(service, masters[services.indexOf(service)], load, seconds);
     // The first load also warms up Node's HTTP server, and autocannon.
     for (const service of services) await run(service, WARM_UP_SECONDS * (load === LOADS[0] ? 2 : 1));
-    const results = await runInterleaved(services, Number(options.rounds), (service) => run(service, Number(options.seconds)));
+    const results = await runInterleaved(services, Number(options.rounds), (service) =>
+      run(service, Number(options.seconds)),
+    );
     page.add('', `## ${load.title}`, '', `Connections: ${load.connections}.`, '');
     page.add(
       tableHead([

@@ -1,5 +1,5 @@
 /** The parts that the tables of speed.ts share: the servers, the rounds and the row format. */
-import { runInterleaved, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import { defaultStart, type ServerSpec } from '../../support/lineup.ts';

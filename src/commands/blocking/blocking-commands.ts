@@ -75,7 +75,13 @@ function blockingMultiPopSpec(
   });
 }
 
-function blockingMoveSpec(name: string, arity: number, since: string, args: CommandDocArgument[], run: DataHandler): CommandSpec {
+function blockingMoveSpec(
+  name: string,
+  arity: number,
+  since: string,
+  args: CommandDocArgument[],
+  run: DataHandler,
+): CommandSpec {
   return listCommand(name, since, arity, ['write', 'denyoom', 'blocking'], MOVE_KEYS, {
     summary: 'Moves an element from one list to another. Blocks until an element is available.',
     complexity: 'O(1)',

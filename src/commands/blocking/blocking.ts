@@ -21,7 +21,8 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
   const whole = parseInteger(args.buf, args.starts[index], args.ends[index]);
   if (whole >= 0 && whole <= MAX_USUAL_SECONDS) return whole * 1000;
   const seconds = parseLongDouble(args.buf, args.starts[index], args.ends[index]);
-  if (seconds === null || seconds.range === 'nan') return replyError(reply, 'ERR timeout is not a float or out of range');
+  if (seconds === null || seconds.range === 'nan')
+    return replyError(reply, 'ERR timeout is not a float or out of range');
   if (seconds.range === 'infinite' && !seconds.negative) return replyError(reply, OUT_OF_RANGE);
   if (seconds.range === 'infinite') return replyError(reply, 'ERR timeout is negative');
   const ms = Math.ceil(

@@ -47,7 +47,9 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
   command('hello', '6.0.0', -1, ALWAYS, [], {
     summary: 'Sets the protocol version. Can also authenticate and name the connection.',
     complexity: 'O(1)',
-    history: [['6.2.0', 'The protocol version is optional; without it, the command only reports the connection state.']],
+    history: [
+      ['6.2.0', 'The protocol version is optional; without it, the command only reports the connection state.'],
+    ],
     arguments: [
       optional(
         block(

@@ -18,8 +18,8 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   hasNoChecksum,
   hasPayloadForm,
-  isLossyIn,
   hasValidPayloadChecksum,
+  isLossyIn,
   PAYLOAD_TAIL_BYTES,
   payloadOf,
   payloadType,

@@ -9,7 +9,7 @@ import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../storage/keyspa
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
-import { FieldOutcomes, setFieldExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';
+import { FieldOutcomes, persistField, reserveForExpiries, setFieldExpiry } from './hash-field-expiry.ts';
 import { openNewHash, setPair } from './hash-write.ts';
 
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';

@@ -11,14 +11,14 @@ import { KEEP_EXPIRY, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entr
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
+  cachedCardinality,
   denseRegister,
   ElementRegister,
-  invalidateCachedCardinality,
   HeightHistogram,
+  invalidateCachedCardinality,
   isDense,
   isHyperLogLog,
   rememberCardinality,
-  cachedCardinality,
   setDenseRegister,
 } from '../../storage/types/hyper-log-log/hyper-log-log.ts';
 import { HyperLogLogScratch } from '../../storage/types/hyper-log-log/hyper-log-log-scratch.ts';

@@ -17,7 +17,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { popEvent, pushEvent, finishRemoval, tailArgument } from './list-end.ts';
+import { finishRemoval, popEvent, pushEvent, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
 /** Memory to reserve for new list nodes and hash table growth, in addition to the elements. */
@@ -46,7 +46,8 @@ export class MoveManyRequest {
     this.isExact = this.isReversed = false;
     if (args.count === options) return true;
     this.isExact = args.equalsIgnoreCase(options, 'exactly');
-    if (args.count !== options + 3 || !(this.isExact || args.equalsIgnoreCase(options, 'count'))) return replySyntaxError(reply);
+    if (args.count !== options + 3 || !(this.isExact || args.equalsIgnoreCase(options, 'count')))
+      return replySyntaxError(reply);
     this.count = atLeastArgument(args, options + 1, 1, reply, 'ERR count should be greater than 0');
     if (Number.isNaN(this.count)) return false;
     const oneByOne = args.equalsIgnoreCase(options + 2, 'obo');

@@ -8,7 +8,7 @@ import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
-import { popEvent, pushEvent, finishRemoval, tailArgument } from './list-end.ts';
+import { finishRemoval, popEvent, pushEvent, tailArgument } from './list-end.ts';
 import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';
 

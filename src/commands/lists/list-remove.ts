@@ -11,7 +11,7 @@ import { GENERIC_EVENT, LIST_EVENT } from '../../storage/keyspace/key-events.ts'
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { popEvent, finishRemoval, tailArgument } from './list-end.ts';
+import { finishRemoval, popEvent, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';
 
 /**

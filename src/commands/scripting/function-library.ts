@@ -75,7 +75,8 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
 function replayLoad(ctx: CommandContext, code: Buffer, reply: ReplyWriter): void {
   const named = libraryName(code);
   if (typeof named === 'string') return reply.error(named);
-  if (!isDuplicateRecord(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_CAPACITY);
+  if (!isDuplicateRecord(ctx) && !ctx.scripting!.store.putLibrary(named.name, code))
+    return reply.error(OUT_OF_CAPACITY);
   reply.bulkText(named.name);
 }
 

@@ -49,7 +49,9 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   // Reject this combination: both `requirepass` and the other setting would defer the reply, and a command can wait for
   // only one asynchronous result.
   if (keeper !== undefined && given.some(asksAcceptor))
-    return reply.error(configSetError('requirepass', 'set it in a separate CONFIG SET, without port, address or worker settings'));
+    return reply.error(
+      configSetError('requirepass', 'set it in a separate CONFIG SET, without port, address or worker settings'),
+    );
   const logNoEffect = (name: string) =>
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;

@@ -79,10 +79,19 @@ const SLOWLOG_SUBCOMMANDS: CommandSpec[] = [
 const LOG_TYPE = oneOf('type', token('SLOW'), token('LARGE-REQUEST'), token('LARGE-REPLY'));
 
 const COMMANDLOG_SUBCOMMANDS: CommandSpec[] = [
-  subcommand(SLOWLOG_FLAGS, 'get', 4, '8.1.0', 'Shows the newest entries of a command log.', 'O(N) for N entries', commandlogGet, {
-    arguments: [integer('count'), LOG_TYPE],
-    tips: ['request_policy:all_nodes', 'nondeterministic_output'],
-  }),
+  subcommand(
+    SLOWLOG_FLAGS,
+    'get',
+    4,
+    '8.1.0',
+    'Shows the newest entries of a command log.',
+    'O(N) for N entries',
+    commandlogGet,
+    {
+      arguments: [integer('count'), LOG_TYPE],
+      tips: ['request_policy:all_nodes', 'nondeterministic_output'],
+    },
+  ),
   subcommand(SLOWLOG_FLAGS, 'len', 3, '8.1.0', 'Counts the entries of a command log.', 'O(1)', commandlogLen, {
     arguments: [LOG_TYPE],
     tips: ['request_policy:all_nodes', 'response_policy:agg_sum', 'nondeterministic_output'],

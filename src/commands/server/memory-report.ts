@@ -117,7 +117,9 @@ export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter):
   const findings: string[] = [];
   const { usedBytes: used, peak, dataBytes, slabFreeBytes, dirtyBytes } = stats;
   if (used < LITTLE_BYTES) {
-    findings.push('This instance holds so little data that memory problems cannot be detected. Try again when it holds more.');
+    findings.push(
+      'This instance holds so little data that memory problems cannot be detected. Try again when it holds more.',
+    );
   } else {
     if (peak > used * HIGH_PEAK_RATIO && dirtyBytes > LITTLE_BYTES) {
       const fate =

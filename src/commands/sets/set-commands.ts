@@ -195,7 +195,13 @@ const COMBINERS: CommandSpec[] = [
     [],
     sdiffcard,
   ),
-  storeSpec('sdiffstore', 'OW', 'Stores the members of the first set that are in none of the other sets.', ALL_MEMBERS, sdiffstore),
+  storeSpec(
+    'sdiffstore',
+    'OW',
+    'Stores the members of the first set that are in none of the other sets.',
+    ALL_MEMBERS,
+    sdiffstore,
+  ),
 ];
 
 export const SET_COMMANDS: readonly CommandSpec[] = [...WRITERS, ...READERS, ...COMBINERS];

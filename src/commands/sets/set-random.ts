@@ -125,7 +125,8 @@ function replyDistinct(
   const present = sets.count(root, encoding);
   const wanted = Math.min(count, present);
   reply.array(wanted);
-  if (encoding === SET_ENCODING.table && wanted * REJECTION_SAMPLING_RATIO <= present) return replyPicked(ctx, sets, root, wanted, reply);
+  if (encoding === SET_ENCODING.table && wanted * REJECTION_SAMPLING_RATIO <= present)
+    return replyPicked(ctx, sets, root, wanted, reply);
   cursor.open(sets, root, encoding);
   for (let left = wanted, rest = present; left > 0; left--) {
     const gap = left === rest ? 0 : sampleGap(left, rest, ctx.random32() / 2 ** 32);

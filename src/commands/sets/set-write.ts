@@ -8,7 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_SET_MEMBER_BYTES } from '../../storage/types/sets/set-value.ts';
-import { createSet, reserveMembers, finishRemoval } from './set-store.ts';
+import { createSet, finishRemoval, reserveMembers } from './set-store.ts';
 
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_SET_MEMBER_BYTES} bytes at most`;
 

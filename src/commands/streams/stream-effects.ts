@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { effectArgument, effectId, effectDeliveryCount } from './stream-arguments.ts';
+import { effectArgument, effectDeliveryCount, effectId } from './stream-arguments.ts';
 
 /** The max number of ids in one record. */
 const IDS_PER_RECORD = 1000;

@@ -95,7 +95,10 @@ const XINFO_SUBCOMMANDS: CommandSpec[] = [
     complexity: 'O(N) for the nodes of the stream',
     history: [
       ['6.0.0', 'Added `FULL`.'],
-      ['7.0.0', 'Added fields `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read`, `lag`.'],
+      [
+        '7.0.0',
+        'Added fields `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read`, `lag`.',
+      ],
       ['7.2.0', 'Added field `active-time`; `seen-time` is the time of the last attempt.'],
       ['8.6.0', 'Added settings and statistics of idempotent producers.'],
       ['8.8.0', 'Added field `nacked-count` of groups.'],

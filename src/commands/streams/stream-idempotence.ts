@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/streams/stream-producers.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { retentionStartMs, PRODUCER_ID_TOO_LONG, recordId } from './stream-producer-ids.ts';
+import { PRODUCER_ID_TOO_LONG, recordId, retentionStartMs } from './stream-producer-ids.ts';
 
 /** The length of the idempotent ID that IDMPAUTO derives from the entry's content. */
 const AUTO_ID_BYTES = 16;

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { replyEntry, replyDeliveryCount } from './stream-arguments.ts';
+import { replyDeliveryCount, replyEntry } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 
 /** A blocked client rechecks for idle entries after at most this time, or after its min-idle-time if that is longer. */

@@ -18,7 +18,7 @@ import {
   STREAM_MAX_DELETED_ID,
   type Streams,
 } from '../../storage/types/streams/stream-value.ts';
-import { replyEntry, replyId, replyDeliveryCount, streamsOf } from './stream-arguments.ts';
+import { replyDeliveryCount, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';
 import { idmpDuration, idmpMaxSize, retentionStartMs } from './stream-producer-ids.ts';

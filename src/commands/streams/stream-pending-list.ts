@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
-import { endArgument, idArgument, replyId, replyDeliveryCount } from './stream-arguments.ts';
+import { endArgument, idArgument, replyDeliveryCount, replyId } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 
 const KEY = 1;

@@ -4,7 +4,7 @@
  *
  * Invariant 1: data of any length is split into chunks that fit into the ring, so a link's shared memory never grows.
  * Invariant 2: each end closes a channel exactly once, and the channel number is reused only after both ends have
- * closed it. Late data therefore never reaches a later channel with the same number.
+ *              closed it. Late data therefore never reaches a later channel with the same number.
  */
 import Denque from 'denque';
 import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';

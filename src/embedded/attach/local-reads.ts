@@ -5,9 +5,9 @@
  *                           └────────────────┴────────────────┴─────────────┴─► no: the server runs the command
  *
  * Invariant 1: this code takes no lock and modifies no server memory, except the flag and the thread's own slot
- * (rule "attached threads only read").
+ *              (rule "attached threads only read").
  * Invariant 2: a command that would be rejected or would have to wait falls back to the server. A local reply is
- * therefore always a reply that the server could have sent.
+ *              therefore always a reply that the server could have sent.
  */
 
 import { isLatchFree } from '../../../native-free-shm/sync/latch.ts';

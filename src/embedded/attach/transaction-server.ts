@@ -6,9 +6,10 @@
  * Invariant 1: the channel listeners only buffer their input, because the rings are also polled inside a transaction.
  * Invariant 2: at most one transaction begins per event loop iteration, so other clients are served in between.
  */
+
+import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import type { OpenTransaction } from '../../engine/api/session/open-transaction.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplySplitter } from '../../resp/reply-splitter.ts';

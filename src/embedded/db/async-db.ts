@@ -94,7 +94,11 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
 
   async #listen(name: string, [names, ...surplus]: unknown[]): Promise<Messages> {
     const method = name.toLowerCase();
-    rejectExtraArguments(surplus, method, `for await (const { channel, message } of await db.async.${method}([name, …]))`);
+    rejectExtraArguments(
+      surplus,
+      method,
+      `for await (const { channel, message } of await db.async.${method}([name, …]))`,
+    );
     this.#signal?.throwIfAborted();
     const request = ownRequest(this.#view, name, names);
     const connection = this.#lease();

@@ -21,7 +21,10 @@ const WITHOUT_KEYS = /^(s?publish|pubsub\|.*|wait|waitaof|script\|(load|exists|f
 
 /** Creates the SKEIN_MUST_WAIT error for a synchronous call that would have to wait. `reason` completes "… because". */
 export function mustWait(reason: string): Error {
-  return skeinError('SKEIN_MUST_WAIT', `The call was not executed because ${reason}. Use db.async, which returns promises`);
+  return skeinError(
+    'SKEIN_MUST_WAIT',
+    `The call was not executed because ${reason}. Use db.async, which returns promises`,
+  );
 }
 
 /** Returns true if the command requires a dedicated connection, because it uses or changes connection state. */

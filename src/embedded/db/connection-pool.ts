@@ -3,7 +3,7 @@
  * be aborted gets a dedicated connection, because closing the connection is the only way to cancel a request.
  *
  * Invariant 1: requests execute in call order. The server preserves order only within a connection, so a request is
- * queued here until earlier requests on other connections have received their replies.
+ *              queued here until earlier requests on other connections have received their replies.
  * Invariant 2: a request that may block starts in call order, but later requests do not wait for its reply.
  */
 import Denque from 'denque';

@@ -449,28 +449,28 @@ export type VlinksOptions = { withscores?: boolean };
 export type VembOptions = { raw?: boolean };
 
 export interface Commands<S, F extends Form> {
-  /** GET: Returns the string at a key. Takes O(1). */
+  /** GET: Returns the string at a key. Complexity: O(1). */
   get(key: Value): Result<S, F, S | null>;
-  /** GETEX: Returns the string at a key and sets or removes the time when the key expires. Takes O(1). */
+  /** GETEX: Returns the string at a key and optionally sets or removes its expiry. Complexity: O(1). */
   getex(key: Value, options?: GetexOptions): Result<S, F, S | null>;
-  /** GETDEL: Returns the string at a key and deletes the key. Takes O(1). */
+  /** GETDEL: Returns the string at a key and deletes the key. Complexity: O(1). */
   getdel(key: Value): Result<S, F, S | null>;
-  /** STRLEN: Returns the length of a string in bytes. Takes O(1). */
+  /** STRLEN: Returns the length of a string in bytes. Complexity: O(1). */
   strlen(key: Value): Result<S, F, number>;
-  /** GETRANGE: Returns the part of a string between two byte offsets. Takes O(N) for N bytes in the reply. */
+  /** GETRANGE: Returns the part of a string between two byte offsets. Complexity: O(N) for N bytes in the reply. */
   getrange(key: Value, start: Integer, end: Integer): Result<S, F, S>;
   /**
-   * SUBSTR: Returns a part of a string; the old name of GETRANGE. Takes O(N) for N bytes in the reply. @deprecated Use
-   * `GETRANGE`.
+   * SUBSTR: Returns a part of a string; the old name of GETRANGE. Complexity: O(N) for N bytes in the reply.
+   * @deprecated Use `GETRANGE`.
    */
   substr(key: Value, start: Integer, end: Integer): Result<S, F, S>;
-  /** MGET: Returns the strings at several keys, read atomically. Takes O(N) for N keys. */
+  /** MGET: Returns the strings at several keys, read atomically. Complexity: O(N) for N keys. */
   mget(...key: Value[]): Result<S, F, (S | null)[]>;
-  /** MGET: Returns the strings at several keys, read atomically. Takes O(N) for N keys. */
+  /** MGET: Returns the strings at several keys, read atomically. Complexity: O(N) for N keys. */
   mget(key: List<Value>): Result<S, F, (S | null)[]>;
   /**
-   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match. Takes
-   * O(N*M) for strings of N and M bytes.
+   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match.
+   * Complexity: O(N*M) for strings of N and M bytes.
    */
   lcs(
     key1: Value,
@@ -478,18 +478,18 @@ export interface Commands<S, F extends Form> {
     options: LcsOptions & { idx: true },
   ): Result<S, F, { matches: (number | [start: number, end: number])[][]; len: number }>;
   /**
-   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match. Takes
-   * O(N*M) for strings of N and M bytes.
+   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match.
+   * Complexity: O(N*M) for strings of N and M bytes.
    */
   lcs(key1: Value, key2: Value, options: LcsOptions & { idx?: false; len: true }): Result<S, F, number>;
   /**
-   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match. Takes
-   * O(N*M) for strings of N and M bytes.
+   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match.
+   * Complexity: O(N*M) for strings of N and M bytes.
    */
   lcs(key1: Value, key2: Value, options?: LcsOptions & { idx?: false; len?: false }): Result<S, F, S>;
   /**
-   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match. Takes
-   * O(N*M) for strings of N and M bytes.
+   * LCS: Finds the longest common subsequence of two strings: its bytes, its length or the ranges that match.
+   * Complexity: O(N*M) for strings of N and M bytes.
    */
   lcs(
     key1: Value,
@@ -497,195 +497,203 @@ export interface Commands<S, F extends Form> {
     options?: LcsOptions,
   ): Result<S, F, { matches: (number | [start: number, end: number])[][]; len: number } | number | S>;
   /**
-   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Takes O(1).
+   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Complexity:
+   * O(1).
    */
   set(key: Value, value: Value, options: SetOptions & { get: true }): Result<S, F, S | null>;
   /**
-   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Takes O(1).
+   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Complexity:
+   * O(1).
    */
   set(key: Value, value: Value, options?: SetOptions & { get?: false }): Result<S, F, 'OK' | null>;
   /**
-   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Takes O(1).
+   * SET: Sets a key to a string and replaces a value of any type. A condition and an expiry are optional. Complexity:
+   * O(1).
    */
   set(key: Value, value: Value, options?: SetOptions): Result<S, F, S | null | 'OK' | null>;
   /**
-   * SETNX: Sets a key to a string if the key does not exist. Takes O(1). @deprecated Use `SET` with the `NX` argument.
+   * SETNX: Sets a key to a string if the key does not exist. Complexity: O(1). @deprecated Use `SET` with the `NX`
+   * argument.
    */
   setnx(key: Value, value: Value): Result<S, F, number>;
   /**
-   * SETEX: Sets a key to a string that expires after a number of seconds. Takes O(1). @deprecated Use `SET` with the
-   * `EX` argument.
+   * SETEX: Sets a key to a string that expires after a number of seconds. Complexity: O(1). @deprecated Use `SET` with
+   * the `EX` argument.
    */
   setex(key: Value, seconds: Integer, value: Value): Result<S, F, 'OK'>;
   /**
-   * PSETEX: Sets a key to a string that expires after a number of milliseconds. Takes O(1). @deprecated Use `SET` with
-   * the `PX` argument.
+   * PSETEX: Sets a key to a string that expires after a number of milliseconds. Complexity: O(1). @deprecated Use `SET`
+   * with the `PX` argument.
    */
   psetex(key: Value, milliseconds: Integer, value: Value): Result<S, F, 'OK'>;
   /**
-   * GETSET: Sets a key to a string and returns the old one. Takes O(1). @deprecated Use `SET` with the `GET` argument.
+   * GETSET: Sets a key to a string and returns the old one. Complexity: O(1). @deprecated Use `SET` with the `GET`
+   * argument.
    */
   getset(key: Value, value: Value): Result<S, F, S | null>;
   /**
-   * APPEND: Appends bytes to a string, or creates it. Takes O(1) on average for short additions, because growing
-   * strings get spare room.
+   * APPEND: Appends bytes to a string. Creates the key if it does not exist. Complexity: Amortized O(1) for short
+   * values, because a growing string preallocates spare capacity.
    */
   append(key: Value, value: Value): Result<S, F, number>;
   /**
-   * SETRANGE: Overwrites a part of a string; a gap before it is filled with zero bytes. Takes O(M) for M bytes written
-   * or added.
+   * SETRANGE: Overwrites part of a string at an offset, padding the string with zero bytes if needed. Complexity: O(M)
+   * for M bytes written or added.
    */
   setrange(key: Value, offset: Integer, value: Value): Result<S, F, number>;
-  /** MSET: Sets several keys to strings, atomically. Takes O(N) for N keys. */
+  /** MSET: Sets several keys to strings, atomically. Complexity: O(N) for N keys. */
   mset<D>(
     data: Iterable<readonly [key: Value, value: Value] | { key: Value; value: Value }> | Named<D, Value>,
   ): Result<S, F, 'OK'>;
-  /** MSET: Sets several keys to strings, atomically. Takes O(N) for N keys. */
+  /** MSET: Sets several keys to strings, atomically. Complexity: O(N) for N keys. */
   mset(key: Value, value: Value): Result<S, F, 'OK'>;
-  /** MSETNX: Sets several keys to strings, atomically, if none of the keys exists. Takes O(N) for N keys. */
+  /** MSETNX: Sets several keys to strings, atomically, if none of the keys exists. Complexity: O(N) for N keys. */
   msetnx<D>(
     data: Iterable<readonly [key: Value, value: Value] | { key: Value; value: Value }> | Named<D, Value>,
   ): Result<S, F, number>;
-  /** MSETNX: Sets several keys to strings, atomically, if none of the keys exists. Takes O(N) for N keys. */
+  /** MSETNX: Sets several keys to strings, atomically, if none of the keys exists. Complexity: O(N) for N keys. */
   msetnx(key: Value, value: Value): Result<S, F, number>;
-  /** INCR: Adds one to the integer at a key; a missing key counts as 0. Takes O(1). */
+  /** INCR: Adds one to the integer at a key; a missing key counts as 0. Complexity: O(1). */
   incr(key: Value): Result<S, F, number>;
-  /** DECR: Subtracts one from the integer at a key; a missing key counts as 0. Takes O(1). */
+  /** DECR: Subtracts one from the integer at a key; a missing key counts as 0. Complexity: O(1). */
   decr(key: Value): Result<S, F, number>;
-  /** INCRBY: Adds a number to the integer at a key. Takes O(1). */
+  /** INCRBY: Adds a number to the integer at a key. Complexity: O(1). */
   incrby(key: Value, increment: number): Result<S, F, number>;
-  /** INCRBY: Adds a number to the integer at a key. Takes O(1). */
+  /** INCRBY: Adds a number to the integer at a key. Complexity: O(1). */
   incrby(key: Value, increment: bigint): Result<S, F, bigint>;
-  /** INCRBY: Adds a number to the integer at a key. Takes O(1). */
+  /** INCRBY: Adds a number to the integer at a key. Complexity: O(1). */
   incrby(key: Value, increment: Integer): Result<S, F, bigint | number>;
-  /** DECRBY: Subtracts a number from the integer at a key. Takes O(1). */
+  /** DECRBY: Subtracts a number from the integer at a key. Complexity: O(1). */
   decrby(key: Value, decrement: number): Result<S, F, number>;
-  /** DECRBY: Subtracts a number from the integer at a key. Takes O(1). */
+  /** DECRBY: Subtracts a number from the integer at a key. Complexity: O(1). */
   decrby(key: Value, decrement: bigint): Result<S, F, bigint>;
-  /** DECRBY: Subtracts a number from the integer at a key. Takes O(1). */
+  /** DECRBY: Subtracts a number from the integer at a key. Complexity: O(1). */
   decrby(key: Value, decrement: Integer): Result<S, F, bigint | number>;
-  /** INCRBYFLOAT: Adds a floating point number to the number at a key. Takes O(1). */
+  /** INCRBYFLOAT: Adds a floating point number to the number at a key. Complexity: O(1). */
   incrbyfloat(key: Value, increment: Double): Result<S, F, S>;
   /**
-   * INCREX: Adds to the number at a key within bounds, and sets or removes the time when the key expires. Takes O(1).
+   * INCREX: Increments the number at a key within bounds, and optionally sets or removes its expiry. Complexity: O(1).
    */
   increx(key: Value, options?: IncrexOptions): Result<S, F, [value: number, increment: number]>;
   /**
-   * DIGEST: Returns the digest (XXH3) of the string at a key, with which `IFDEQ` and `IFDNE` compare. Takes O(N) for N
+   * DIGEST: Returns the digest (XXH3) of the string at a key, for use with `IFDEQ` and `IFDNE`. Complexity: O(N) for N
    * bytes.
    */
   digest(key: Value): Result<S, F, S | null>;
-  /** DELIFEQ: Deletes a key if it holds a given string. Takes O(1). */
+  /** DELIFEQ: Deletes a key if it holds a given string. Complexity: O(1). */
   delifeq(key: Value, value: Value): Result<S, F, number>;
   /**
-   * DELEX: Deletes a key, optionally only if it holds, or does not hold, a string with a given value or digest. Takes
+   * DELEX: Deletes a key, optionally only if its value or digest equals, or differs from, a given one. Complexity:
    * O(1); O(N) for a string of N bytes with `IFDEQ` or `IFDNE`.
    */
   delex(key: Value, options?: DelexOptions): Result<S, F, number>;
   /**
-   * MSETEX: Sets all of several keys to strings, or none of them, with one condition and one expiry for all. Takes O(N)
-   * for N keys.
+   * MSETEX: Atomically sets several keys to strings, with an optional shared condition and expiry. Complexity: O(N) for
+   * N keys.
    */
   msetex<D>(
     data: Iterable<readonly [key: Value, value: Value] | { key: Value; value: Value }> | Named<D, Value>,
     options?: MsetexOptions,
   ): Result<S, F, number>;
   /**
-   * MSETEX: Sets all of several keys to strings, or none of them, with one condition and one expiry for all. Takes O(N)
-   * for N keys.
+   * MSETEX: Atomically sets several keys to strings, with an optional shared condition and expiry. Complexity: O(N) for
+   * N keys.
    */
   msetex(key: Value, value: Value, options?: MsetexOptions): Result<S, F, number>;
-  /** SETBIT: Sets or clears a bit of a string, which grows as needed, and returns the old bit. Takes O(1). */
+  /**
+   * SETBIT: Sets or clears the bit at an offset and returns its old value. Extends the string if needed. Complexity:
+   * O(1).
+   */
   setbit(key: Value, offset: Integer, value: Integer): Result<S, F, number>;
-  /** GETBIT: Returns a bit of a string; bits after its end are 0. Takes O(1). */
+  /** GETBIT: Returns the bit at an offset. Bits beyond the end of the string are 0. Complexity: O(1). */
   getbit(key: Value, offset: Integer): Result<S, F, number>;
-  /** BITCOUNT: Counts the set bits of a string, or of a range of it. Takes O(N) for N bytes. */
+  /** BITCOUNT: Counts the set bits of a string, or of a range of it. Complexity: O(N) for N bytes. */
   bitcount(key: Value, start?: Integer, end?: Integer, options?: BitcountOptions): Result<S, F, number>;
-  /** BITPOS: Finds the first set or clear bit of a string, or of a range of it. Takes O(N) for N bytes. */
+  /** BITPOS: Finds the first set or clear bit of a string, or of a range of it. Complexity: O(N) for N bytes. */
   bitpos(key: Value, bit: Integer, start?: Integer, end?: Integer, options?: BitposOptions): Result<S, F, number>;
-  /** BITOP: Combines strings bit by bit and stores the result. Takes O(N) for N bytes in all. */
+  /** BITOP: Performs a bitwise operation on strings and stores the result. Complexity: O(N) for N bytes in total. */
   bitop(
     operation: 'AND' | 'OR' | 'XOR' | 'NOT' | 'DIFF' | 'DIFF1' | 'ANDOR' | 'ONE',
     destkey: Value,
     ...key: Value[]
   ): Result<S, F, number>;
-  /** BITOP: Combines strings bit by bit and stores the result. Takes O(N) for N bytes in all. */
+  /** BITOP: Performs a bitwise operation on strings and stores the result. Complexity: O(N) for N bytes in total. */
   bitop(
     operation: 'AND' | 'OR' | 'XOR' | 'NOT' | 'DIFF' | 'DIFF1' | 'ANDOR' | 'ONE',
     destkey: Value,
     key: List<Value>,
   ): Result<S, F, number>;
-  /** BITFIELD: Reads and writes integers of any width inside a string. Takes O(1) for each operation. */
+  /** BITFIELD: Reads and writes integers of any width inside a string. Complexity: O(1) for each operation. */
   bitfield(key: Value, operation?: Iterable<readonly Value[]>): Result<S, F, (number | bigint | null)[]>;
-  /** BITFIELD_RO: Reads integers of any width inside a string. Takes O(1) for each operation. */
+  /** BITFIELD_RO: Reads integers of any width inside a string. Complexity: O(1) for each operation. */
   bitfieldRo(key: Value, options?: BitfieldRoOptions): Result<S, F, (number | bigint | null)[]>;
-  /** HSET: Sets fields of a hash to values, or creates the hash. Takes O(N) for N field arguments. */
+  /** HSET: Sets fields of a hash. Creates the key if it does not exist. Complexity: O(N) for N field arguments. */
   hset<D>(
     key: Value,
     data: Iterable<readonly [field: Value, value: Value] | { field: Value; value: Value }> | Named<D, Value>,
   ): Result<S, F, number>;
-  /** HSET: Sets fields of a hash to values, or creates the hash. Takes O(N) for N field arguments. */
+  /** HSET: Sets fields of a hash. Creates the key if it does not exist. Complexity: O(N) for N field arguments. */
   hset(key: Value, field: Value, value: Value): Result<S, F, number>;
-  /** HSETNX: Sets a field to a value if the field does not exist. Takes O(1). */
+  /** HSETNX: Sets a field to a value if the field does not exist. Complexity: O(1). */
   hsetnx(key: Value, field: Value, value: Value): Result<S, F, number>;
   /**
-   * HMSET: Sets fields of a hash to values. Takes O(N) for N field arguments. @deprecated Use `HSET` with multiple
-   * field-value pairs.
+   * HMSET: Sets fields of a hash to values. Complexity: O(N) for N field arguments. @deprecated Use `HSET` with
+   * multiple field-value pairs.
    */
   hmset<D>(
     key: Value,
     data: Iterable<readonly [field: Value, value: Value] | { field: Value; value: Value }> | Named<D, Value>,
   ): Result<S, F, 'OK'>;
   /**
-   * HMSET: Sets fields of a hash to values. Takes O(N) for N field arguments. @deprecated Use `HSET` with multiple
-   * field-value pairs.
+   * HMSET: Sets fields of a hash to values. Complexity: O(N) for N field arguments. @deprecated Use `HSET` with
+   * multiple field-value pairs.
    */
   hmset(key: Value, field: Value, value: Value): Result<S, F, 'OK'>;
-  /** HGET: Returns the value of a field. Takes O(1). */
+  /** HGET: Returns the value of a field. Complexity: O(1). */
   hget(key: Value, field: Value): Result<S, F, S | null>;
-  /** HMGET: Returns the values of several fields. Takes O(N) for N field arguments. */
+  /** HMGET: Returns the values of several fields. Complexity: O(N) for N field arguments. */
   hmget(key: Value, ...field: Value[]): Result<S, F, (S | null)[]>;
-  /** HMGET: Returns the values of several fields. Takes O(N) for N field arguments. */
+  /** HMGET: Returns the values of several fields. Complexity: O(N) for N field arguments. */
   hmget(key: Value, field: List<Value>): Result<S, F, (S | null)[]>;
-  /** HDEL: Deletes fields, and the key if none is left. Takes O(N) for N field arguments. */
+  /** HDEL: Deletes fields from a hash. Deletes the key if no fields remain. Complexity: O(N) for N field arguments. */
   hdel(key: Value, ...field: Value[]): Result<S, F, number>;
-  /** HDEL: Deletes fields, and the key if none is left. Takes O(N) for N field arguments. */
+  /** HDEL: Deletes fields from a hash. Deletes the key if no fields remain. Complexity: O(N) for N field arguments. */
   hdel(key: Value, field: List<Value>): Result<S, F, number>;
-  /** HLEN: Counts the fields of a hash. Takes O(1). */
+  /** HLEN: Counts the fields of a hash. Complexity: O(1). */
   hlen(key: Value): Result<S, F, number>;
-  /** HSTRLEN: Returns the length of the value of a field in bytes. Takes O(1). */
+  /** HSTRLEN: Returns the length of the value of a field in bytes. Complexity: O(1). */
   hstrlen(key: Value, field: Value): Result<S, F, number>;
-  /** HINCRBY: Adds an integer to the value of a field. Takes O(1). */
+  /** HINCRBY: Adds an integer to the value of a field. Complexity: O(1). */
   hincrby(key: Value, field: Value, increment: number): Result<S, F, number>;
-  /** HINCRBY: Adds an integer to the value of a field. Takes O(1). */
+  /** HINCRBY: Adds an integer to the value of a field. Complexity: O(1). */
   hincrby(key: Value, field: Value, increment: bigint): Result<S, F, bigint>;
-  /** HINCRBY: Adds an integer to the value of a field. Takes O(1). */
+  /** HINCRBY: Adds an integer to the value of a field. Complexity: O(1). */
   hincrby(key: Value, field: Value, increment: Integer): Result<S, F, bigint | number>;
-  /** HINCRBYFLOAT: Adds a floating point number to the value of a field. Takes O(1). */
+  /** HINCRBYFLOAT: Adds a floating point number to the value of a field. Complexity: O(1). */
   hincrbyfloat(key: Value, field: Value, increment: Double): Result<S, F, S>;
-  /** HKEYS: Returns all fields of a hash. Takes O(N) for N fields in the hash. */
+  /** HKEYS: Returns all fields of a hash. Complexity: O(N) for N fields in the hash. */
   hkeys(key: Value): Result<S, F, S[]>;
-  /** HVALS: Returns all values of a hash. Takes O(N) for N fields in the hash. */
+  /** HVALS: Returns all values of a hash. Complexity: O(N) for N fields in the hash. */
   hvals(key: Value): Result<S, F, S[]>;
-  /** HGETALL: Returns all fields of a hash with their values. Takes O(N) for N fields in the hash. */
+  /** HGETALL: Returns all fields of a hash with their values. Complexity: O(N) for N fields in the hash. */
   hgetall(key: Value): Result<S, F, Record<string, S>>;
-  /** HEXISTS: Returns whether a hash has a field. Takes O(1). */
+  /** HEXISTS: Returns whether a field exists in a hash. Complexity: O(1). */
   hexists(key: Value, field: Value): Result<S, F, number>;
-  /** HRANDFIELD: Returns random fields of a hash. Takes O(N) for N fields in the reply. */
+  /** HRANDFIELD: Returns random fields of a hash. Complexity: O(N) for N fields in the reply. */
   hrandfield(
     key: Value,
     count: Integer,
     options: HrandfieldOptions & { withvalues: true },
   ): Result<S, F, HashEntry<S>[]>;
-  /** HRANDFIELD: Returns random fields of a hash. Takes O(N) for N fields in the reply. */
+  /** HRANDFIELD: Returns random fields of a hash. Complexity: O(N) for N fields in the reply. */
   hrandfield(key: Value, count: Integer, options?: HrandfieldOptions & { withvalues?: false }): Result<S, F, S[]>;
-  /** HRANDFIELD: Returns random fields of a hash. Takes O(N) for N fields in the reply. */
+  /** HRANDFIELD: Returns random fields of a hash. Complexity: O(N) for N fields in the reply. */
   hrandfield(key: Value): Result<S, F, S | null>;
-  /** HRANDFIELD: Returns random fields of a hash. Takes O(N) for N fields in the reply. */
+  /** HRANDFIELD: Returns random fields of a hash. Complexity: O(N) for N fields in the reply. */
   hrandfield(key: Value, count?: Integer, options?: HrandfieldOptions): Result<S, F, HashEntry<S>[] | S[] | S | null>;
   /**
-   * HSCAN: Iterates over the fields of a hash and their values. Takes O(1) for each call, O(N) for a full iteration
-   * over N fields.
+   * HSCAN: Iterates over the fields of a hash and their values. Complexity: O(1) for each call, O(N) for a full
+   * iteration over N fields.
    */
   hscan(
     key: Value,
@@ -693,8 +701,8 @@ export interface Commands<S, F extends Form> {
     options: HscanOptions & { novalues: true },
   ): Result<S, F, { cursor: string; fields: S[] }>;
   /**
-   * HSCAN: Iterates over the fields of a hash and their values. Takes O(1) for each call, O(N) for a full iteration
-   * over N fields.
+   * HSCAN: Iterates over the fields of a hash and their values. Complexity: O(1) for each call, O(N) for a full
+   * iteration over N fields.
    */
   hscan(
     key: Value,
@@ -702,156 +710,183 @@ export interface Commands<S, F extends Form> {
     options?: HscanOptions & { novalues?: false },
   ): Result<S, F, { cursor: string; entries: HashEntry<S>[] }>;
   /**
-   * HSCAN: Iterates over the fields of a hash and their values. Takes O(1) for each call, O(N) for a full iteration
-   * over N fields.
+   * HSCAN: Iterates over the fields of a hash and their values. Complexity: O(1) for each call, O(N) for a full
+   * iteration over N fields.
    */
   hscan(
     key: Value,
     cursor: Value,
     options?: HscanOptions,
   ): Result<S, F, { cursor: string; fields: S[] } | { cursor: string; entries: HashEntry<S>[] }>;
-  /** HEXPIRE: Makes fields expire after a number of seconds. Takes O(N) for N field arguments. */
+  /** HEXPIRE: Makes fields expire after a number of seconds. Complexity: O(N) for N field arguments. */
   hexpire(key: Value, seconds: Integer, field: List<Value>, options?: HexpireOptions): Result<S, F, number[]>;
-  /** HPEXPIRE: Makes fields expire after a number of milliseconds. Takes O(N) for N field arguments. */
+  /** HPEXPIRE: Makes fields expire after a number of milliseconds. Complexity: O(N) for N field arguments. */
   hpexpire(key: Value, milliseconds: Integer, field: List<Value>, options?: HpexpireOptions): Result<S, F, number[]>;
-  /** HEXPIREAT: Makes fields expire at a Unix time in seconds. Takes O(N) for N field arguments. */
+  /** HEXPIREAT: Makes fields expire at a Unix time in seconds. Complexity: O(N) for N field arguments. */
   hexpireat(
     key: Value,
     unixTimeSeconds: Integer,
     field: List<Value>,
     options?: HexpireatOptions,
   ): Result<S, F, number[]>;
-  /** HPEXPIREAT: Makes fields expire at a Unix time in milliseconds. Takes O(N) for N field arguments. */
+  /** HPEXPIREAT: Makes fields expire at a Unix time in milliseconds. Complexity: O(N) for N field arguments. */
   hpexpireat(
     key: Value,
     unixTimeMilliseconds: Integer,
     field: List<Value>,
     options?: HpexpireatOptions,
   ): Result<S, F, number[]>;
-  /** HTTL: Returns the remaining time to live of fields in seconds. Takes O(N) for N field arguments. */
+  /** HTTL: Returns the remaining time to live of fields in seconds. Complexity: O(N) for N field arguments. */
   httl(key: Value, ...field: Value[]): Result<S, F, number[]>;
-  /** HTTL: Returns the remaining time to live of fields in seconds. Takes O(N) for N field arguments. */
+  /** HTTL: Returns the remaining time to live of fields in seconds. Complexity: O(N) for N field arguments. */
   httl(key: Value, field: List<Value>): Result<S, F, number[]>;
-  /** HPTTL: Returns the remaining time to live of fields in milliseconds. Takes O(N) for N field arguments. */
+  /** HPTTL: Returns the remaining time to live of fields in milliseconds. Complexity: O(N) for N field arguments. */
   hpttl(key: Value, ...field: Value[]): Result<S, F, number[]>;
-  /** HPTTL: Returns the remaining time to live of fields in milliseconds. Takes O(N) for N field arguments. */
+  /** HPTTL: Returns the remaining time to live of fields in milliseconds. Complexity: O(N) for N field arguments. */
   hpttl(key: Value, field: List<Value>): Result<S, F, number[]>;
-  /** HEXPIRETIME: Returns when fields expire, as Unix times in seconds. Takes O(N) for N field arguments. */
+  /** HEXPIRETIME: Returns when fields expire, as Unix times in seconds. Complexity: O(N) for N field arguments. */
   hexpiretime(key: Value, ...field: Value[]): Result<S, F, number[]>;
-  /** HEXPIRETIME: Returns when fields expire, as Unix times in seconds. Takes O(N) for N field arguments. */
+  /** HEXPIRETIME: Returns when fields expire, as Unix times in seconds. Complexity: O(N) for N field arguments. */
   hexpiretime(key: Value, field: List<Value>): Result<S, F, number[]>;
-  /** HPEXPIRETIME: Returns when fields expire, as Unix times in milliseconds. Takes O(N) for N field arguments. */
+  /**
+   * HPEXPIRETIME: Returns when fields expire, as Unix times in milliseconds. Complexity: O(N) for N field arguments.
+   */
   hpexpiretime(key: Value, ...field: Value[]): Result<S, F, number[]>;
-  /** HPEXPIRETIME: Returns when fields expire, as Unix times in milliseconds. Takes O(N) for N field arguments. */
+  /**
+   * HPEXPIRETIME: Returns when fields expire, as Unix times in milliseconds. Complexity: O(N) for N field arguments.
+   */
   hpexpiretime(key: Value, field: List<Value>): Result<S, F, number[]>;
-  /** HPERSIST: Makes fields persistent: they no longer expire. Takes O(N) for N field arguments. */
+  /** HPERSIST: Removes the expiry of fields. Complexity: O(N) for N field arguments. */
   hpersist(key: Value, ...field: Value[]): Result<S, F, number[]>;
-  /** HPERSIST: Makes fields persistent: they no longer expire. Takes O(N) for N field arguments. */
+  /** HPERSIST: Removes the expiry of fields. Complexity: O(N) for N field arguments. */
   hpersist(key: Value, field: List<Value>): Result<S, F, number[]>;
-  /** HGETDEL: Returns the values of fields and deletes the fields. Takes O(N) for N field arguments. */
+  /** HGETDEL: Returns the values of fields and deletes the fields. Complexity: O(N) for N field arguments. */
   hgetdel(key: Value, ...field: Value[]): Result<S, F, (S | null)[]>;
-  /** HGETDEL: Returns the values of fields and deletes the fields. Takes O(N) for N field arguments. */
+  /** HGETDEL: Returns the values of fields and deletes the fields. Complexity: O(N) for N field arguments. */
   hgetdel(key: Value, field: List<Value>): Result<S, F, (S | null)[]>;
-  /** HGETEX: Returns the values of fields and changes when they expire. Takes O(N) for N field arguments. */
+  /**
+   * HGETEX: Returns the values of fields and optionally sets or removes their expiry. Complexity: O(N) for N field
+   * arguments.
+   */
   hgetex(key: Value, field: List<Value>, options?: HgetexOptions): Result<S, F, (S | null)[]>;
-  /** HSETEX: Sets fields to values, with an optional condition and expiry. Takes O(N) for N field arguments. */
+  /** HSETEX: Sets fields to values, with an optional condition and expiry. Complexity: O(N) for N field arguments. */
   hsetex<D>(
     key: Value,
     data: Iterable<readonly [field: Value, value: Value] | { field: Value; value: Value }> | Named<D, Value>,
     options?: HsetexOptions,
   ): Result<S, F, number>;
-  /** HSETEX: Sets fields to values, with an optional condition and expiry. Takes O(N) for N field arguments. */
+  /** HSETEX: Sets fields to values, with an optional condition and expiry. Complexity: O(N) for N field arguments. */
   hsetex(key: Value, field: Value, value: Value, options?: HsetexOptions): Result<S, F, number>;
-  /** SADD: Adds members to a set, or creates it. Takes O(1) for each member argument. */
+  /** SADD: Adds members to a set. Creates the key if it does not exist. Complexity: O(1) for each member argument. */
   sadd(key: Value, ...member: Value[]): Result<S, F, number>;
-  /** SADD: Adds members to a set, or creates it. Takes O(1) for each member argument. */
+  /** SADD: Adds members to a set. Creates the key if it does not exist. Complexity: O(1) for each member argument. */
   sadd(key: Value, member: List<Value>): Result<S, F, number>;
-  /** SREM: Removes members from a set, and the key if none is left. Takes O(1) for each member argument. */
+  /**
+   * SREM: Removes members from a set. Deletes the key if no members remain. Complexity: O(1) for each member argument.
+   */
   srem(key: Value, ...member: Value[]): Result<S, F, number>;
-  /** SREM: Removes members from a set, and the key if none is left. Takes O(1) for each member argument. */
+  /**
+   * SREM: Removes members from a set. Deletes the key if no members remain. Complexity: O(1) for each member argument.
+   */
   srem(key: Value, member: List<Value>): Result<S, F, number>;
-  /** SMOVE: Moves a member from one set to another. Takes O(1). */
+  /** SMOVE: Moves a member from one set to another. Complexity: O(1). */
   smove(source: Value, destination: Value, member: Value): Result<S, F, number>;
-  /** SPOP: Removes random members from a set and returns them. Takes O(N) for N members removed. */
+  /** SPOP: Removes random members from a set and returns them. Complexity: O(N) for N members removed. */
   spop(key: Value, count: Integer): Result<S, F, S[]>;
-  /** SPOP: Removes random members from a set and returns them. Takes O(N) for N members removed. */
+  /** SPOP: Removes random members from a set and returns them. Complexity: O(N) for N members removed. */
   spop(key: Value): Result<S, F, S | null>;
-  /** SISMEMBER: Returns whether a set has a member. Takes O(1). */
+  /** SISMEMBER: Returns whether a member belongs to a set. Complexity: O(1). */
   sismember(key: Value, member: Value): Result<S, F, number>;
-  /** SMISMEMBER: Returns for several members whether a set has them. Takes O(1) for each member argument. */
+  /**
+   * SMISMEMBER: Returns whether each of the given members belongs to a set. Complexity: O(1) for each member argument.
+   */
   smismember(key: Value, ...member: Value[]): Result<S, F, number[]>;
-  /** SMISMEMBER: Returns for several members whether a set has them. Takes O(1) for each member argument. */
+  /**
+   * SMISMEMBER: Returns whether each of the given members belongs to a set. Complexity: O(1) for each member argument.
+   */
   smismember(key: Value, member: List<Value>): Result<S, F, number[]>;
-  /** SCARD: Returns the number of members of a set. Takes O(1). */
+  /** SCARD: Returns the number of members of a set. Complexity: O(1). */
   scard(key: Value): Result<S, F, number>;
-  /** SMEMBERS: Returns all members of a set. Takes O(N) for N members. */
+  /** SMEMBERS: Returns all members of a set. Complexity: O(N) for N members. */
   smembers(key: Value): Result<S, F, S[]>;
-  /** SRANDMEMBER: Returns random members of a set. Takes O(N) for N members returned, at worst of the set. */
+  /**
+   * SRANDMEMBER: Returns random members of a set. Complexity: O(N) for N members returned; at worst, linear in the size
+   * of the set.
+   */
   srandmember(key: Value, count: Integer): Result<S, F, S[]>;
-  /** SRANDMEMBER: Returns random members of a set. Takes O(N) for N members returned, at worst of the set. */
+  /**
+   * SRANDMEMBER: Returns random members of a set. Complexity: O(N) for N members returned; at worst, linear in the size
+   * of the set.
+   */
   srandmember(key: Value): Result<S, F, S | null>;
-  /** SSCAN: Iterates over the members of a set. Takes O(1) for each call, O(N) for a full iteration over N members. */
+  /**
+   * SSCAN: Iterates over the members of a set. Complexity: O(1) for each call, O(N) for a full iteration over N
+   * members.
+   */
   sscan(key: Value, cursor: Value, options?: SscanOptions): Result<S, F, { cursor: string; members: S[] }>;
   /**
-   * SINTER: Returns the members that are in all of the sets. Takes O(N*M) at worst: N members in the smallest set, M
-   * sets.
+   * SINTER: Returns the members that are in all of the sets. Complexity: O(N*M) at worst: N members in the smallest
+   * set, M sets.
    */
   sinter(...key: Value[]): Result<S, F, S[]>;
   /**
-   * SINTER: Returns the members that are in all of the sets. Takes O(N*M) at worst: N members in the smallest set, M
-   * sets.
+   * SINTER: Returns the members that are in all of the sets. Complexity: O(N*M) at worst: N members in the smallest
+   * set, M sets.
    */
   sinter(key: List<Value>): Result<S, F, S[]>;
   /**
-   * SINTERCARD: Counts the members that are in all of the sets. Takes O(N*M) at worst: N members in the smallest set, M
-   * sets.
+   * SINTERCARD: Counts the members that are in all of the sets. Complexity: O(N*M) at worst: N members in the smallest
+   * set, M sets.
    */
   sintercard(key: List<Value>, options?: SintercardOptions): Result<S, F, number>;
   /**
-   * SINTERSTORE: Stores the members that are in all of the sets. Takes O(N*M) at worst: N members in the smallest set,
-   * M sets.
+   * SINTERSTORE: Stores the members that are in all of the sets. Complexity: O(N*M) at worst: N members in the smallest
+   * set, M sets.
    */
   sinterstore(destination: Value, ...key: Value[]): Result<S, F, number>;
   /**
-   * SINTERSTORE: Stores the members that are in all of the sets. Takes O(N*M) at worst: N members in the smallest set,
-   * M sets.
+   * SINTERSTORE: Stores the members that are in all of the sets. Complexity: O(N*M) at worst: N members in the smallest
+   * set, M sets.
    */
   sinterstore(destination: Value, key: List<Value>): Result<S, F, number>;
-  /** SUNION: Returns the members that are in any of the sets. Takes O(N) for N members in all sets together. */
+  /** SUNION: Returns the members that are in any of the sets. Complexity: O(N) for N members in all sets. */
   sunion(...key: Value[]): Result<S, F, S[]>;
-  /** SUNION: Returns the members that are in any of the sets. Takes O(N) for N members in all sets together. */
+  /** SUNION: Returns the members that are in any of the sets. Complexity: O(N) for N members in all sets. */
   sunion(key: List<Value>): Result<S, F, S[]>;
-  /** SUNIONCARD: Counts the members that are in any of the sets. Takes O(N) for N members in all sets together. */
+  /** SUNIONCARD: Counts the members that are in any of the sets. Complexity: O(N) for N members in all sets. */
   sunioncard(key: List<Value>, options?: SunioncardOptions): Result<S, F, number>;
-  /** SUNIONSTORE: Stores the members that are in any of the sets. Takes O(N) for N members in all sets together. */
+  /** SUNIONSTORE: Stores the members that are in any of the sets. Complexity: O(N) for N members in all sets. */
   sunionstore(destination: Value, ...key: Value[]): Result<S, F, number>;
-  /** SUNIONSTORE: Stores the members that are in any of the sets. Takes O(N) for N members in all sets together. */
+  /** SUNIONSTORE: Stores the members that are in any of the sets. Complexity: O(N) for N members in all sets. */
   sunionstore(destination: Value, key: List<Value>): Result<S, F, number>;
   /**
-   * SDIFF: Returns the members of the first set that are in no other. Takes O(N) for N members in all sets together.
+   * SDIFF: Returns the members of the first set that are in none of the other sets. Complexity: O(N) for N members in
+   * all sets.
    */
   sdiff(...key: Value[]): Result<S, F, S[]>;
   /**
-   * SDIFF: Returns the members of the first set that are in no other. Takes O(N) for N members in all sets together.
+   * SDIFF: Returns the members of the first set that are in none of the other sets. Complexity: O(N) for N members in
+   * all sets.
    */
   sdiff(key: List<Value>): Result<S, F, S[]>;
   /**
-   * SDIFFCARD: Counts the members of the first set that are in no other. Takes O(N) for N members in all sets together.
+   * SDIFFCARD: Counts the members of the first set that are in none of the other sets. Complexity: O(N) for N members
+   * in all sets.
    */
   sdiffcard(key: List<Value>, options?: SdiffcardOptions): Result<S, F, number>;
   /**
-   * SDIFFSTORE: Stores the members of the first set that are in no other. Takes O(N) for N members in all sets
-   * together.
+   * SDIFFSTORE: Stores the members of the first set that are in none of the other sets. Complexity: O(N) for N members
+   * in all sets.
    */
   sdiffstore(destination: Value, ...key: Value[]): Result<S, F, number>;
   /**
-   * SDIFFSTORE: Stores the members of the first set that are in no other. Takes O(N) for N members in all sets
-   * together.
+   * SDIFFSTORE: Stores the members of the first set that are in none of the other sets. Complexity: O(N) for N members
+   * in all sets.
    */
   sdiffstore(destination: Value, key: List<Value>): Result<S, F, number>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd<D>(
     key: Value,
@@ -863,13 +898,13 @@ export interface Commands<S, F extends Form> {
     options: ZaddOptions & { incr: true },
   ): Result<S, F, number | null>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd(key: Value, score: Double, member: Value, options: ZaddOptions & { incr: true }): Result<S, F, number | null>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd<D>(
     key: Value,
@@ -881,13 +916,13 @@ export interface Commands<S, F extends Form> {
     options?: ZaddOptions & { incr?: false },
   ): Result<S, F, number>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd(key: Value, score: Double, member: Value, options?: ZaddOptions & { incr?: false }): Result<S, F, number>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd<D>(
     key: Value,
@@ -899,104 +934,112 @@ export interface Commands<S, F extends Form> {
     options?: ZaddOptions,
   ): Result<S, F, number | null | number>;
   /**
-   * ZADD: Adds members, or updates their scores; creates the key if needed. Takes O(log(N)) for each pair, with N
-   * members.
+   * ZADD: Adds members to a sorted set, or updates their scores. Creates the key if it does not exist. Complexity:
+   * O(log(N)) for each pair, with N members.
    */
   zadd(key: Value, score: Double, member: Value, options?: ZaddOptions): Result<S, F, number | null | number>;
-  /** ZINCRBY: Adds to the score of a member; a new member starts at 0. Takes O(log(N)) for N members. */
+  /** ZINCRBY: Increments the score of a member. A new member starts at 0. Complexity: O(log(N)) for N members. */
   zincrby(key: Value, increment: Double, member: Value): Result<S, F, number>;
-  /** ZREM: Removes members; the key is removed with the last one. Takes O(M*log(N)) for M arguments and N members. */
+  /**
+   * ZREM: Removes members from a sorted set. Deletes the key if no members remain. Complexity: O(M*log(N)) for M
+   * arguments and N members.
+   */
   zrem(key: Value, ...member: Value[]): Result<S, F, number>;
-  /** ZREM: Removes members; the key is removed with the last one. Takes O(M*log(N)) for M arguments and N members. */
+  /**
+   * ZREM: Removes members from a sorted set. Deletes the key if no members remain. Complexity: O(M*log(N)) for M
+   * arguments and N members.
+   */
   zrem(key: Value, member: List<Value>): Result<S, F, number>;
   /**
-   * ZREMRANGEBYRANK: Removes the members in a range of ranks. Takes O(log(N)+M) for N members, M of them in the range.
+   * ZREMRANGEBYRANK: Removes the members in a range of ranks. Complexity: O(log(N)+M) for N members, M of them in the
+   * range.
    */
   zremrangebyrank(key: Value, start: Integer, stop: Integer): Result<S, F, number>;
   /**
-   * ZREMRANGEBYSCORE: Removes the members with scores in a range. Takes O(log(N)+M) for N members, M of them in the
-   * range.
+   * ZREMRANGEBYSCORE: Removes the members with scores in a range. Complexity: O(log(N)+M) for N members, M of them in
+   * the range.
    */
   zremrangebyscore(key: Value, min: Value, max: Value): Result<S, F, number>;
   /**
-   * ZREMRANGEBYLEX: Removes the members in a lexicographical range, if all scores are equal. Takes O(log(N)+M) for N
-   * members, M of them in the range.
+   * ZREMRANGEBYLEX: Removes the members in a lexicographical range, if all scores are equal. Complexity: O(log(N)+M)
+   * for N members, M of them in the range.
    */
   zremrangebylex(key: Value, min: Value, max: Value): Result<S, F, number>;
-  /** ZPOPMIN: Removes and returns the members with the lowest scores. Takes O(log(N)*M) for M of N members. */
+  /** ZPOPMIN: Removes and returns the members with the lowest scores. Complexity: O(log(N)*M) for M of N members. */
   zpopmin(key: Value, count: Integer): Result<S, F, Scored<S>[]>;
-  /** ZPOPMIN: Removes and returns the members with the lowest scores. Takes O(log(N)*M) for M of N members. */
+  /** ZPOPMIN: Removes and returns the members with the lowest scores. Complexity: O(log(N)*M) for M of N members. */
   zpopmin(key: Value): Result<S, F, Scored<S> | null>;
-  /** ZPOPMAX: Removes and returns the members with the highest scores. Takes O(log(N)*M) for M of N members. */
+  /** ZPOPMAX: Removes and returns the members with the highest scores. Complexity: O(log(N)*M) for M of N members. */
   zpopmax(key: Value, count: Integer): Result<S, F, Scored<S>[]>;
-  /** ZPOPMAX: Removes and returns the members with the highest scores. Takes O(log(N)*M) for M of N members. */
+  /** ZPOPMAX: Removes and returns the members with the highest scores. Complexity: O(log(N)*M) for M of N members. */
   zpopmax(key: Value): Result<S, F, Scored<S> | null>;
   /**
-   * ZMPOP: Removes and returns the members with the lowest or highest scores of the first sorted set that exists. Takes
-   * O(K)+O(M*log(N)) for K keys, M removed members and N members of their set.
+   * ZMPOP: Removes and returns the members with the lowest or highest scores from the first non-empty sorted set.
+   * Complexity: O(K)+O(M*log(N)) for K keys, M removed members and N members in the sorted set.
    */
   zmpop(
     key: List<Value>,
     where: 'MIN' | 'MAX',
     options?: ZmpopOptions,
   ): Result<S, F, { key: S; members: Scored<S>[] } | null>;
-  /** ZCARD: Returns how many members a sorted set has. Takes O(1). */
+  /** ZCARD: Returns the number of members in a sorted set. Complexity: O(1). */
   zcard(key: Value): Result<S, F, number>;
-  /** ZSCORE: Returns the score of a member. Takes O(1). */
+  /** ZSCORE: Returns the score of a member. Complexity: O(1). */
   zscore(key: Value, member: Value): Result<S, F, number | null>;
-  /** ZMSCORE: Returns the scores of members. Takes O(N) for N arguments. */
+  /** ZMSCORE: Returns the scores of members. Complexity: O(N) for N arguments. */
   zmscore(key: Value, ...member: Value[]): Result<S, F, (number | null)[]>;
-  /** ZMSCORE: Returns the scores of members. Takes O(N) for N arguments. */
+  /** ZMSCORE: Returns the scores of members. Complexity: O(N) for N arguments. */
   zmscore(key: Value, member: List<Value>): Result<S, F, (number | null)[]>;
-  /** ZCOUNT: Counts the members with scores in a range. Takes O(log(N)) for N members. */
+  /** ZCOUNT: Counts the members with scores in a range. Complexity: O(log(N)) for N members. */
   zcount(key: Value, min: Value, max: Value): Result<S, F, number>;
   /**
-   * ZLEXCOUNT: Counts the members in a lexicographical range, if all scores are equal. Takes O(log(N)) for N members.
+   * ZLEXCOUNT: Counts the members in a lexicographical range, if all scores are equal. Complexity: O(log(N)) for N
+   * members.
    */
   zlexcount(key: Value, min: Value, max: Value): Result<S, F, number>;
-  /** ZRANK: Returns the rank of a member, counted from the lowest score. Takes O(log(N)) for N members. */
+  /** ZRANK: Returns the rank of a member, counted from the lowest score. Complexity: O(log(N)) for N members. */
   zrank(
     key: Value,
     member: Value,
     options: ZrankOptions & { withscore: true },
   ): Result<S, F, { rank: number; score: number } | null>;
-  /** ZRANK: Returns the rank of a member, counted from the lowest score. Takes O(log(N)) for N members. */
+  /** ZRANK: Returns the rank of a member, counted from the lowest score. Complexity: O(log(N)) for N members. */
   zrank(key: Value, member: Value, options?: ZrankOptions & { withscore?: false }): Result<S, F, number | null>;
-  /** ZRANK: Returns the rank of a member, counted from the lowest score. Takes O(log(N)) for N members. */
+  /** ZRANK: Returns the rank of a member, counted from the lowest score. Complexity: O(log(N)) for N members. */
   zrank(
     key: Value,
     member: Value,
     options?: ZrankOptions,
   ): Result<S, F, { rank: number; score: number } | null | number | null>;
-  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Takes O(log(N)) for N members. */
+  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Complexity: O(log(N)) for N members. */
   zrevrank(
     key: Value,
     member: Value,
     options: ZrevrankOptions & { withscore: true },
   ): Result<S, F, { rank: number; score: number } | null>;
-  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Takes O(log(N)) for N members. */
+  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Complexity: O(log(N)) for N members. */
   zrevrank(key: Value, member: Value, options?: ZrevrankOptions & { withscore?: false }): Result<S, F, number | null>;
-  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Takes O(log(N)) for N members. */
+  /** ZREVRANK: Returns the rank of a member, counted from the highest score. Complexity: O(log(N)) for N members. */
   zrevrank(
     key: Value,
     member: Value,
     options?: ZrevrankOptions,
   ): Result<S, F, { rank: number; score: number } | null | number | null>;
-  /** ZRANDMEMBER: Returns random members. Takes O(N) for N members in the reply. */
+  /** ZRANDMEMBER: Returns random members. Complexity: O(N) for N members in the reply. */
   zrandmember(
     key: Value,
     count: Integer,
     options: ZrandmemberOptions & { withscores: true },
   ): Result<S, F, Scored<S>[]>;
-  /** ZRANDMEMBER: Returns random members. Takes O(N) for N members in the reply. */
+  /** ZRANDMEMBER: Returns random members. Complexity: O(N) for N members in the reply. */
   zrandmember(key: Value, count: Integer, options?: ZrandmemberOptions & { withscores?: false }): Result<S, F, S[]>;
-  /** ZRANDMEMBER: Returns random members. Takes O(N) for N members in the reply. */
+  /** ZRANDMEMBER: Returns random members. Complexity: O(N) for N members in the reply. */
   zrandmember(key: Value): Result<S, F, S | null>;
-  /** ZRANDMEMBER: Returns random members. Takes O(N) for N members in the reply. */
+  /** ZRANDMEMBER: Returns random members. Complexity: O(N) for N members in the reply. */
   zrandmember(key: Value, count?: Integer, options?: ZrandmemberOptions): Result<S, F, Scored<S>[] | S[] | S | null>;
   /**
-   * ZSCAN: Iterates over the members of a sorted set, a few at a time. Takes O(1) for each call, O(N) for an iteration
-   * over N members.
+   * ZSCAN: Incrementally iterates over the members of a sorted set. Complexity: O(1) for each call, O(N) for an
+   * iteration over N members.
    */
   zscan(
     key: Value,
@@ -1004,8 +1047,8 @@ export interface Commands<S, F extends Form> {
     options: ZscanOptions & { noscores: true },
   ): Result<S, F, { cursor: string; members: S[] }>;
   /**
-   * ZSCAN: Iterates over the members of a sorted set, a few at a time. Takes O(1) for each call, O(N) for an iteration
-   * over N members.
+   * ZSCAN: Incrementally iterates over the members of a sorted set. Complexity: O(1) for each call, O(N) for an
+   * iteration over N members.
    */
   zscan(
     key: Value,
@@ -1013,8 +1056,8 @@ export interface Commands<S, F extends Form> {
     options?: ZscanOptions & { noscores?: false },
   ): Result<S, F, { cursor: string; members: Scored<S>[] }>;
   /**
-   * ZSCAN: Iterates over the members of a sorted set, a few at a time. Takes O(1) for each call, O(N) for an iteration
-   * over N members.
+   * ZSCAN: Incrementally iterates over the members of a sorted set. Complexity: O(1) for each call, O(N) for an
+   * iteration over N members.
    */
   zscan(
     key: Value,
@@ -1022,8 +1065,8 @@ export interface Commands<S, F extends Form> {
     options?: ZscanOptions,
   ): Result<S, F, { cursor: string; members: S[] } | { cursor: string; members: Scored<S>[] }>;
   /**
-   * ZRANGE: Returns the members in a range of ranks, scores or names. Takes O(log(N)+M) for N members, M of them in the
-   * range.
+   * ZRANGE: Returns a range of members by rank, score or lexicographical order. Complexity: O(log(N)+M) for N members,
+   * M of them in the range.
    */
   zrange(
     key: Value,
@@ -1032,20 +1075,23 @@ export interface Commands<S, F extends Form> {
     options: ZrangeOptions & { withscores: true },
   ): Result<S, F, Scored<S>[]>;
   /**
-   * ZRANGE: Returns the members in a range of ranks, scores or names. Takes O(log(N)+M) for N members, M of them in the
-   * range.
+   * ZRANGE: Returns a range of members by rank, score or lexicographical order. Complexity: O(log(N)+M) for N members,
+   * M of them in the range.
    */
   zrange(key: Value, start: Value, stop: Value, options?: ZrangeOptions & { withscores?: false }): Result<S, F, S[]>;
   /**
-   * ZRANGE: Returns the members in a range of ranks, scores or names. Takes O(log(N)+M) for N members, M of them in the
-   * range.
+   * ZRANGE: Returns a range of members by rank, score or lexicographical order. Complexity: O(log(N)+M) for N members,
+   * M of them in the range.
    */
   zrange(key: Value, start: Value, stop: Value, options?: ZrangeOptions): Result<S, F, Scored<S>[] | S[]>;
-  /** ZRANGESTORE: Stores a range of a sorted set in another key. Takes O(log(N)+M) for N members, M of them stored. */
+  /**
+   * ZRANGESTORE: Stores a range of a sorted set in another key. Complexity: O(log(N)+M) for N members, M of them
+   * stored.
+   */
   zrangestore(dst: Value, src: Value, min: Value, max: Value, options?: ZrangestoreOptions): Result<S, F, number>;
   /**
-   * ZRANGEBYSCORE: Returns the members with scores in a range. Takes O(log(N)+M) for N members, M of them in the range.
-   * @deprecated Use `ZRANGE` with the `BYSCORE` argument.
+   * ZRANGEBYSCORE: Returns the members with scores in a range. Complexity: O(log(N)+M) for N members, M of them in the
+   * range. @deprecated Use `ZRANGE` with the `BYSCORE` argument.
    */
   zrangebyscore(
     key: Value,
@@ -1054,8 +1100,8 @@ export interface Commands<S, F extends Form> {
     options: ZrangebyscoreOptions & { withscores: true },
   ): Result<S, F, Scored<S>[]>;
   /**
-   * ZRANGEBYSCORE: Returns the members with scores in a range. Takes O(log(N)+M) for N members, M of them in the range.
-   * @deprecated Use `ZRANGE` with the `BYSCORE` argument.
+   * ZRANGEBYSCORE: Returns the members with scores in a range. Complexity: O(log(N)+M) for N members, M of them in the
+   * range. @deprecated Use `ZRANGE` with the `BYSCORE` argument.
    */
   zrangebyscore(
     key: Value,
@@ -1064,13 +1110,13 @@ export interface Commands<S, F extends Form> {
     options?: ZrangebyscoreOptions & { withscores?: false },
   ): Result<S, F, S[]>;
   /**
-   * ZRANGEBYSCORE: Returns the members with scores in a range. Takes O(log(N)+M) for N members, M of them in the range.
-   * @deprecated Use `ZRANGE` with the `BYSCORE` argument.
+   * ZRANGEBYSCORE: Returns the members with scores in a range. Complexity: O(log(N)+M) for N members, M of them in the
+   * range. @deprecated Use `ZRANGE` with the `BYSCORE` argument.
    */
   zrangebyscore(key: Value, min: Value, max: Value, options?: ZrangebyscoreOptions): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Takes O(log(N)+M) for N members, M of
-   * them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
+   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Complexity: O(log(N)+M) for N members,
+   * M of them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
    */
   zrevrangebyscore(
     key: Value,
@@ -1079,8 +1125,8 @@ export interface Commands<S, F extends Form> {
     options: ZrevrangebyscoreOptions & { withscores: true },
   ): Result<S, F, Scored<S>[]>;
   /**
-   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Takes O(log(N)+M) for N members, M of
-   * them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
+   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Complexity: O(log(N)+M) for N members,
+   * M of them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
    */
   zrevrangebyscore(
     key: Value,
@@ -1089,8 +1135,8 @@ export interface Commands<S, F extends Form> {
     options?: ZrevrangebyscoreOptions & { withscores?: false },
   ): Result<S, F, S[]>;
   /**
-   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Takes O(log(N)+M) for N members, M of
-   * them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
+   * ZREVRANGEBYSCORE: Returns the members with scores in a range, highest first. Complexity: O(log(N)+M) for N members,
+   * M of them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYSCORE` arguments.
    */
   zrevrangebyscore(
     key: Value,
@@ -1099,18 +1145,18 @@ export interface Commands<S, F extends Form> {
     options?: ZrevrangebyscoreOptions,
   ): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZRANGEBYLEX: Returns the members in a lexicographical range, if all scores are equal. Takes O(log(N)+M) for N
+   * ZRANGEBYLEX: Returns the members in a lexicographical range, if all scores are equal. Complexity: O(log(N)+M) for N
    * members, M of them in the range. @deprecated Use `ZRANGE` with the `BYLEX` argument.
    */
   zrangebylex(key: Value, min: Value, max: Value, options?: ZrangebylexOptions): Result<S, F, S[]>;
   /**
-   * ZREVRANGEBYLEX: As ZRANGEBYLEX, in reverse order. Takes O(log(N)+M) for N members, M of them in the range.
-   * @deprecated Use `ZRANGE` with the `REV` and `BYLEX` arguments.
+   * ZREVRANGEBYLEX: Returns the members in a lexicographical range, in reverse order. Complexity: O(log(N)+M) for N
+   * members, M of them in the range. @deprecated Use `ZRANGE` with the `REV` and `BYLEX` arguments.
    */
   zrevrangebylex(key: Value, max: Value, min: Value, options?: ZrevrangebylexOptions): Result<S, F, S[]>;
   /**
-   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Takes O(log(N)+M) for N members, M of them
-   * in the range. @deprecated Use `ZRANGE` with the `REV` argument.
+   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Complexity: O(log(N)+M) for N members, M
+   * of them in the range. @deprecated Use `ZRANGE` with the `REV` argument.
    */
   zrevrange(
     key: Value,
@@ -1119,8 +1165,8 @@ export interface Commands<S, F extends Form> {
     options: ZrevrangeOptions & { withscores: true },
   ): Result<S, F, Scored<S>[]>;
   /**
-   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Takes O(log(N)+M) for N members, M of them
-   * in the range. @deprecated Use `ZRANGE` with the `REV` argument.
+   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Complexity: O(log(N)+M) for N members, M
+   * of them in the range. @deprecated Use `ZRANGE` with the `REV` argument.
    */
   zrevrange(
     key: Value,
@@ -1129,100 +1175,103 @@ export interface Commands<S, F extends Form> {
     options?: ZrevrangeOptions & { withscores?: false },
   ): Result<S, F, S[]>;
   /**
-   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Takes O(log(N)+M) for N members, M of them
-   * in the range. @deprecated Use `ZRANGE` with the `REV` argument.
+   * ZREVRANGE: Returns the members in a range of ranks, highest score first. Complexity: O(log(N)+M) for N members, M
+   * of them in the range. @deprecated Use `ZRANGE` with the `REV` argument.
    */
   zrevrange(key: Value, start: Integer, stop: Integer, options?: ZrevrangeOptions): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZUNION: Returns the union of sorted sets. Takes O(N)+O(M*log(M)) for N members in all inputs and M in the result.
+   * ZUNION: Returns the union of sorted sets. Complexity: O(N)+O(M*log(M)) for N members in all inputs and M in the
+   * result.
    */
   zunion(key: List<Value>, options: ZunionOptions & { withscores: true }): Result<S, F, Scored<S>[]>;
   /**
-   * ZUNION: Returns the union of sorted sets. Takes O(N)+O(M*log(M)) for N members in all inputs and M in the result.
+   * ZUNION: Returns the union of sorted sets. Complexity: O(N)+O(M*log(M)) for N members in all inputs and M in the
+   * result.
    */
   zunion(key: List<Value>, options?: ZunionOptions & { withscores?: false }): Result<S, F, S[]>;
   /**
-   * ZUNION: Returns the union of sorted sets. Takes O(N)+O(M*log(M)) for N members in all inputs and M in the result.
+   * ZUNION: Returns the union of sorted sets. Complexity: O(N)+O(M*log(M)) for N members in all inputs and M in the
+   * result.
    */
   zunion(key: List<Value>, options?: ZunionOptions): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZINTER: Returns the members that all inputs have. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the smallest
-   * and M of the result.
+   * ZINTER: Returns the intersection of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * smallest and M of the result.
    */
   zinter(key: List<Value>, options: ZinterOptions & { withscores: true }): Result<S, F, Scored<S>[]>;
   /**
-   * ZINTER: Returns the members that all inputs have. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the smallest
-   * and M of the result.
+   * ZINTER: Returns the intersection of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * smallest and M of the result.
    */
   zinter(key: List<Value>, options?: ZinterOptions & { withscores?: false }): Result<S, F, S[]>;
   /**
-   * ZINTER: Returns the members that all inputs have. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the smallest
-   * and M of the result.
+   * ZINTER: Returns the intersection of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * smallest and M of the result.
    */
   zinter(key: List<Value>, options?: ZinterOptions): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZDIFF: Returns the members that only the first input has. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the
-   * first and M of the result.
+   * ZDIFF: Returns the difference of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the first
+   * and M of the result.
    */
   zdiff(key: List<Value>, options: ZdiffOptions & { withscores: true }): Result<S, F, Scored<S>[]>;
   /**
-   * ZDIFF: Returns the members that only the first input has. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the
-   * first and M of the result.
+   * ZDIFF: Returns the difference of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the first
+   * and M of the result.
    */
   zdiff(key: List<Value>, options?: ZdiffOptions & { withscores?: false }): Result<S, F, S[]>;
   /**
-   * ZDIFF: Returns the members that only the first input has. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the
-   * first and M of the result.
+   * ZDIFF: Returns the difference of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the first
+   * and M of the result.
    */
   zdiff(key: List<Value>, options?: ZdiffOptions): Result<S, F, Scored<S>[] | S[]>;
   /**
-   * ZINTERCARD: Counts the members that all inputs have. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the
-   * smallest and M of the result.
+   * ZINTERCARD: Counts the members in the intersection of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N
+   * members of the smallest and M of the result.
    */
   zintercard(key: List<Value>, options?: ZintercardOptions): Result<S, F, number>;
   /**
-   * ZUNIONSTORE: Stores the union of sorted sets. Takes O(N)+O(M*log(M)) for N members in all inputs and M in the
+   * ZUNIONSTORE: Stores the union of sorted sets. Complexity: O(N)+O(M*log(M)) for N members in all inputs and M in the
    * result.
    */
   zunionstore(destination: Value, key: List<Value>, options?: ZunionstoreOptions): Result<S, F, number>;
   /**
-   * ZINTERSTORE: Stores the members that all inputs have. Takes O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * ZINTERSTORE: Stores the intersection of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
    * smallest and M of the result.
    */
   zinterstore(destination: Value, key: List<Value>, options?: ZinterstoreOptions): Result<S, F, number>;
   /**
-   * ZDIFFSTORE: Stores the members that only the first input has. Takes O(N*K)+O(M*log(M)) for K inputs, N members of
-   * the first and M of the result.
+   * ZDIFFSTORE: Stores the difference of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * first and M of the result.
    */
   zdiffstore(destination: Value, ...key: Value[]): Result<S, F, number>;
   /**
-   * ZDIFFSTORE: Stores the members that only the first input has. Takes O(N*K)+O(M*log(M)) for K inputs, N members of
-   * the first and M of the result.
+   * ZDIFFSTORE: Stores the difference of sorted sets. Complexity: O(N*K)+O(M*log(M)) for K inputs, N members of the
+   * first and M of the result.
    */
   zdiffstore(destination: Value, key: List<Value>): Result<S, F, number>;
   /**
-   * SORT: Sorts a list, a set or a sorted set; returns or stores the elements, or values of keys named after them.
-   * Takes O(N+M*log(M)) for N elements, M of them in the result; O(N) without sorting.
+   * SORT: Sorts the elements of a list, set or sorted set, and returns or stores the result. Complexity: O(N+M*log(M))
+   * for N elements, M of them in the result; O(N) without sorting.
    */
   sort(key: Value, options: SortOptions & { store: Value }): Result<S, F, number>;
   /**
-   * SORT: Sorts a list, a set or a sorted set; returns or stores the elements, or values of keys named after them.
-   * Takes O(N+M*log(M)) for N elements, M of them in the result; O(N) without sorting.
+   * SORT: Sorts the elements of a list, set or sorted set, and returns or stores the result. Complexity: O(N+M*log(M))
+   * for N elements, M of them in the result; O(N) without sorting.
    */
   sort(key: Value, options?: SortOptions & { store?: undefined }): Result<S, F, (S | null)[]>;
   /**
-   * SORT: Sorts a list, a set or a sorted set; returns or stores the elements, or values of keys named after them.
-   * Takes O(N+M*log(M)) for N elements, M of them in the result; O(N) without sorting.
+   * SORT: Sorts the elements of a list, set or sorted set, and returns or stores the result. Complexity: O(N+M*log(M))
+   * for N elements, M of them in the result; O(N) without sorting.
    */
   sort(key: Value, options?: SortOptions): Result<S, F, number | (S | null)[]>;
   /**
-   * SORT_RO: Sorts a list, a set or a sorted set; returns the elements, or values of keys named after them. Takes
+   * SORT_RO: Returns the sorted elements of a list, set or sorted set. Read-only variant of SORT. Complexity:
    * O(N+M*log(M)) for N elements, M of them in the result; O(N) without sorting.
    */
   sortRo(key: Value, options?: SortRoOptions): Result<S, F, (S | null)[]>;
   /**
-   * GEOADD: Adds members with their longitudes and latitudes to a sorted set. Takes O(log(N)) for each added member,
-   * with N members in all.
+   * GEOADD: Adds members with their longitudes and latitudes to a sorted set. Complexity: O(log(N)) for each added
+   * member, with N members in total.
    */
   geoadd(
     key: Value,
@@ -1237,55 +1286,55 @@ export interface Commands<S, F extends Form> {
     options?: GeoaddOptions,
   ): Result<S, F, number>;
   /**
-   * GEOADD: Adds members with their longitudes and latitudes to a sorted set. Takes O(log(N)) for each added member,
-   * with N members in all.
+   * GEOADD: Adds members with their longitudes and latitudes to a sorted set. Complexity: O(log(N)) for each added
+   * member, with N members in total.
    */
   geoadd(key: Value, longitude: Double, latitude: Double, member: Value, options?: GeoaddOptions): Result<S, F, number>;
-  /** GEODIST: Returns the distance between two members. Takes O(1). */
+  /** GEODIST: Returns the distance between two members. Complexity: O(1). */
   geodist(key: Value, member1: Value, member2: Value, options?: GeodistOptions): Result<S, F, number | null>;
-  /** GEOHASH: Returns the geohash strings of members. Takes O(N) for N arguments. */
+  /** GEOHASH: Returns the geohash strings of members. Complexity: O(N) for N arguments. */
   geohash(key: Value, ...member: Value[]): Result<S, F, (S | null)[]>;
-  /** GEOHASH: Returns the geohash strings of members. Takes O(N) for N arguments. */
+  /** GEOHASH: Returns the geohash strings of members. Complexity: O(N) for N arguments. */
   geohash(key: Value, member?: List<Value>): Result<S, F, (S | null)[]>;
-  /** GEOPOS: Returns the longitudes and latitudes of members. Takes O(N) for N arguments. */
+  /** GEOPOS: Returns the longitudes and latitudes of members. Complexity: O(N) for N arguments. */
   geopos(key: Value, ...member: Value[]): Result<S, F, (Coordinates | null)[]>;
-  /** GEOPOS: Returns the longitudes and latitudes of members. Takes O(N) for N arguments. */
+  /** GEOPOS: Returns the longitudes and latitudes of members. Complexity: O(N) for N arguments. */
   geopos(key: Value, member?: List<Value>): Result<S, F, (Coordinates | null)[]>;
   /**
-   * GEOSEARCH: Returns the members inside a circle or a box. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all.
+   * GEOSEARCH: Returns the members inside a circle or a box. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total.
    */
   geosearch(
     key: Value,
     options: GeosearchOptions & { withcoord: true },
   ): Result<S, F, (Place<S> & { coordinates: Coordinates })[]>;
   /**
-   * GEOSEARCH: Returns the members inside a circle or a box. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all.
+   * GEOSEARCH: Returns the members inside a circle or a box. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total.
    */
   geosearch(
     key: Value,
     options: GeosearchOptions & { withcoord?: false; withdist: true },
   ): Result<S, F, (Place<S> & { distance: number })[]>;
   /**
-   * GEOSEARCH: Returns the members inside a circle or a box. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all.
+   * GEOSEARCH: Returns the members inside a circle or a box. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total.
    */
   geosearch(
     key: Value,
     options: GeosearchOptions & { withcoord?: false; withdist?: false; withhash: true },
   ): Result<S, F, (Place<S> & { hash: number })[]>;
   /**
-   * GEOSEARCH: Returns the members inside a circle or a box. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all.
+   * GEOSEARCH: Returns the members inside a circle or a box. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total.
    */
   geosearch(
     key: Value,
     options?: GeosearchOptions & { withcoord?: false; withdist?: false; withhash?: false },
   ): Result<S, F, S[]>;
   /**
-   * GEOSEARCH: Returns the members inside a circle or a box. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all.
+   * GEOSEARCH: Returns the members inside a circle or a box. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total.
    */
   geosearch(
     key: Value,
@@ -1299,13 +1348,13 @@ export interface Commands<S, F extends Form> {
     | S[]
   >;
   /**
-   * GEOSEARCHSTORE: Stores the members inside a circle or a box as a sorted set. Takes O(N+log(M)) for N members in the
-   * cells around the shape and M members in all.
+   * GEOSEARCHSTORE: Stores the members inside a circle or a box as a sorted set. Complexity: O(N+log(M)) for N members
+   * in the cells around the shape and M members in total.
    */
   geosearchstore(destination: Value, source: Value, options?: GeosearchstoreOptions): Result<S, F, number>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1317,8 +1366,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusOptions & { store: Value },
   ): Result<S, F, number>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1330,8 +1379,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusOptions & { store?: undefined; storedist: Value },
   ): Result<S, F, number>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1343,8 +1392,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusOptions & { store?: undefined; storedist?: undefined; withcoord: true },
   ): Result<S, F, (Place<S> & { coordinates: Coordinates })[]>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1356,8 +1405,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusOptions & { store?: undefined; storedist?: undefined; withcoord?: false; withdist: true },
   ): Result<S, F, (Place<S> & { distance: number })[]>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1375,8 +1424,8 @@ export interface Commands<S, F extends Form> {
     },
   ): Result<S, F, (Place<S> & { hash: number })[]>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1394,8 +1443,8 @@ export interface Commands<S, F extends Form> {
     },
   ): Result<S, F, S[]>;
   /**
-   * GEORADIUS: Returns or stores the members within a distance of a place. Takes O(N+log(M)) for N members in the cells
-   * around the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
+   * GEORADIUS: Returns or stores the members within a radius of a point. Complexity: O(N+log(M)) for N members in the
+   * cells around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS`
    * argument.
    */
   georadius(
@@ -1415,8 +1464,8 @@ export interface Commands<S, F extends Form> {
     | S[]
   >;
   /**
-   * GEORADIUS_RO: Returns the members within a distance of a place. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
+   * GEORADIUS_RO: Returns the members within a radius of a point. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
    */
   georadiusRo(
     key: Value,
@@ -1427,8 +1476,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusRoOptions & { withcoord: true },
   ): Result<S, F, (Place<S> & { coordinates: Coordinates })[]>;
   /**
-   * GEORADIUS_RO: Returns the members within a distance of a place. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
+   * GEORADIUS_RO: Returns the members within a radius of a point. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
    */
   georadiusRo(
     key: Value,
@@ -1439,8 +1488,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusRoOptions & { withcoord?: false; withdist: true },
   ): Result<S, F, (Place<S> & { distance: number })[]>;
   /**
-   * GEORADIUS_RO: Returns the members within a distance of a place. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
+   * GEORADIUS_RO: Returns the members within a radius of a point. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
    */
   georadiusRo(
     key: Value,
@@ -1451,8 +1500,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusRoOptions & { withcoord?: false; withdist?: false; withhash: true },
   ): Result<S, F, (Place<S> & { hash: number })[]>;
   /**
-   * GEORADIUS_RO: Returns the members within a distance of a place. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
+   * GEORADIUS_RO: Returns the members within a radius of a point. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
    */
   georadiusRo(
     key: Value,
@@ -1463,8 +1512,8 @@ export interface Commands<S, F extends Form> {
     options?: GeoradiusRoOptions & { withcoord?: false; withdist?: false; withhash?: false },
   ): Result<S, F, S[]>;
   /**
-   * GEORADIUS_RO: Returns the members within a distance of a place. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
+   * GEORADIUS_RO: Returns the members within a radius of a point. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` argument.
    */
   georadiusRo(
     key: Value,
@@ -1482,8 +1531,8 @@ export interface Commands<S, F extends Form> {
     | S[]
   >;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1494,8 +1543,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberOptions & { store: Value },
   ): Result<S, F, number>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1506,8 +1555,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberOptions & { store?: undefined; storedist: Value },
   ): Result<S, F, number>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1518,8 +1567,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberOptions & { store?: undefined; storedist?: undefined; withcoord: true },
   ): Result<S, F, (Place<S> & { coordinates: Coordinates })[]>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1530,8 +1579,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberOptions & { store?: undefined; storedist?: undefined; withcoord?: false; withdist: true },
   ): Result<S, F, (Place<S> & { distance: number })[]>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1548,8 +1597,8 @@ export interface Commands<S, F extends Form> {
     },
   ): Result<S, F, (Place<S> & { hash: number })[]>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1566,8 +1615,8 @@ export interface Commands<S, F extends Form> {
     },
   ): Result<S, F, S[]>;
   /**
-   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Takes O(N+log(M)) for N members in the cells around
-   * the shape and M members in all. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
+   * GEORADIUSBYMEMBER: Returns or stores the members near a member. Complexity: O(N+log(M)) for N members in the cells
+   * around the shape and M members in total. @deprecated Use `GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and
    * `FROMMEMBER` arguments.
    */
   georadiusbymember(
@@ -1586,8 +1635,8 @@ export interface Commands<S, F extends Form> {
     | S[]
   >;
   /**
-   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
+   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
    */
   georadiusbymemberRo(
     key: Value,
@@ -1597,8 +1646,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberRoOptions & { withcoord: true },
   ): Result<S, F, (Place<S> & { coordinates: Coordinates })[]>;
   /**
-   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
+   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
    */
   georadiusbymemberRo(
     key: Value,
@@ -1608,8 +1657,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberRoOptions & { withcoord?: false; withdist: true },
   ): Result<S, F, (Place<S> & { distance: number })[]>;
   /**
-   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
+   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
    */
   georadiusbymemberRo(
     key: Value,
@@ -1619,8 +1668,8 @@ export interface Commands<S, F extends Form> {
     options: GeoradiusbymemberRoOptions & { withcoord?: false; withdist?: false; withhash: true },
   ): Result<S, F, (Place<S> & { hash: number })[]>;
   /**
-   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
+   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
    */
   georadiusbymemberRo(
     key: Value,
@@ -1630,8 +1679,8 @@ export interface Commands<S, F extends Form> {
     options?: GeoradiusbymemberRoOptions & { withcoord?: false; withdist?: false; withhash?: false },
   ): Result<S, F, S[]>;
   /**
-   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Takes O(N+log(M)) for N members in the cells around the
-   * shape and M members in all. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
+   * GEORADIUSBYMEMBER_RO: Returns the members near a member. Complexity: O(N+log(M)) for N members in the cells around
+   * the shape and M members in total. @deprecated Use `GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments.
    */
   georadiusbymemberRo(
     key: Value,
@@ -1648,8 +1697,8 @@ export interface Commands<S, F extends Form> {
     | S[]
   >;
   /**
-   * XADD: Appends an entry to a stream; creates the stream if needed. Takes O(1) for the entry, O(N) for N trimmed
-   * entries.
+   * XADD: Appends an entry to a stream; creates the stream if needed. Complexity: O(1) for the entry, O(N) for N
+   * trimmed entries.
    */
   xadd<D>(
     key: Value,
@@ -1658,38 +1707,43 @@ export interface Commands<S, F extends Form> {
     options?: XaddOptions,
   ): Result<S, F, S | null>;
   /**
-   * XADD: Appends an entry to a stream; creates the stream if needed. Takes O(1) for the entry, O(N) for N trimmed
-   * entries.
+   * XADD: Appends an entry to a stream; creates the stream if needed. Complexity: O(1) for the entry, O(N) for N
+   * trimmed entries.
    */
   xadd(key: Value, idSelector: Value, field: Value, value: Value, options?: XaddOptions): Result<S, F, S | null>;
-  /** XLEN: Counts the entries of a stream. Takes O(1). */
+  /** XLEN: Counts the entries of a stream. Complexity: O(1). */
   xlen(key: Value): Result<S, F, number>;
-  /** XRANGE: Returns the entries of a stream between two ids. Takes O(N) for N returned entries. */
+  /** XRANGE: Returns the entries of a stream between two ids. Complexity: O(N) for N returned entries. */
   xrange(key: Value, start: Value, end: Value, options?: XrangeOptions): Result<S, F, StreamEntry<S>[]>;
-  /** XREVRANGE: Returns the entries of a stream between two ids, newest first. Takes O(N) for N returned entries. */
+  /**
+   * XREVRANGE: Returns the entries of a stream between two ids, newest first. Complexity: O(N) for N returned entries.
+   */
   xrevrange(key: Value, end: Value, start: Value, options?: XrevrangeOptions): Result<S, F, StreamEntry<S>[]>;
-  /** XDEL: Deletes entries of a stream by their ids; returns how many existed. Takes O(1) for each id. */
+  /** XDEL: Deletes stream entries by ID and returns the number deleted. Complexity: O(1) for each id. */
   xdel(key: Value, ...id: Value[]): Result<S, F, number>;
-  /** XDEL: Deletes entries of a stream by their ids; returns how many existed. Takes O(1) for each id. */
+  /** XDEL: Deletes stream entries by ID and returns the number deleted. Complexity: O(1) for each id. */
   xdel(key: Value, id: List<Value>): Result<S, F, number>;
   /**
-   * XDELEX: Deletes entries of a stream by their ids, and says for each what has become of it. Takes O(M) for each id
-   * and M groups.
+   * XDELEX: Deletes stream entries by ID and returns a status code for each ID. Complexity: O(M) for each id and M
+   * groups.
    */
   xdelex(key: Value, id: List<Value>, options?: XdelexOptions): Result<S, F, number[]>;
-  /** XCFGSET: Sets for how long a stream remembers ids of idempotent producers, and how many. Takes O(1). */
+  /**
+   * XCFGSET: Sets how long a stream retains the IDs of idempotent producers, and how many it retains. Complexity: O(1).
+   */
   xcfgset(key: Value, options?: XcfgsetOptions): Result<S, F, 'OK'>;
-  /** XIDMPRECORD: Notes under which id an idempotent producer has added an entry; for journals. Takes O(1). */
+  /** XIDMPRECORD: Internal command that records the idempotent ID of a stream entry in the AOF. Complexity: O(1). */
   xidmprecord(key: Value, pid: Value, iid: Value, streamId: Value): Result<S, F, 'OK'>;
   /**
-   * XTRIM: Deletes the oldest entries of a stream, down to a length or up to an id. Takes O(N) for N deleted entries,
-   * most of them many at a time.
+   * XTRIM: Trims a stream to a maximum length or a minimum ID. Complexity: O(N) for N deleted entries, most of which
+   * are deleted in bulk.
    */
   xtrim(key: Value, options?: XtrimOptions): Result<S, F, number>;
-  /** XSETID: Sets the last id and the counters of a stream; for replication. Takes O(1). */
+  /** XSETID: Sets the last id and the counters of a stream; for replication. Complexity: O(1). */
   xsetid(key: Value, lastId: Value, options?: XsetidOptions): Result<S, F, 'OK'>;
   /**
-   * XREAD: Returns the entries of streams after given ids; can wait for new ones. Takes O(N) for N returned entries.
+   * XREAD: Returns the stream entries after the given IDs. Optionally blocks until an entry is available. Complexity:
+   * O(N) for N returned entries.
    */
   xread(
     key: List<Value>,
@@ -1697,8 +1751,8 @@ export interface Commands<S, F extends Form> {
     options?: XreadOptions,
   ): Result<S, F, { name: S; messages: StreamEntry<S>[] }[] | null>;
   /**
-   * XREADGROUP: Returns entries that are new to a group, or the pending entries of a consumer; can wait for new ones.
-   * Takes O(N log(M)) for N returned and M pending entries.
+   * XREADGROUP: Returns new or pending entries for a consumer in a group. Optionally blocks until an entry is
+   * available. Complexity: O(N log(M)) for N returned and M pending entries.
    */
   xreadgroup(
     group: Value,
@@ -1707,18 +1761,24 @@ export interface Commands<S, F extends Form> {
     id: List<Value>,
     options?: XreadgroupOptions,
   ): Result<S, F, { name: S; messages: GroupEntry<S>[] }[] | null>;
-  /** XACK: Acknowledges entries: they are no longer pending. Takes O(log(N)) for each id and N pending entries. */
+  /**
+   * XACK: Acknowledges entries, removing them from the pending entries list of a group. Complexity: O(log(N)) for each
+   * id and N pending entries.
+   */
   xack(key: Value, group: Value, ...id: Value[]): Result<S, F, number>;
-  /** XACK: Acknowledges entries: they are no longer pending. Takes O(log(N)) for each id and N pending entries. */
+  /**
+   * XACK: Acknowledges entries, removing them from the pending entries list of a group. Complexity: O(log(N)) for each
+   * id and N pending entries.
+   */
   xack(key: Value, group: Value, id: List<Value>): Result<S, F, number>;
   /**
-   * XACKDEL: Acknowledges entries and deletes them from the stream, and says for each what has become of it. Takes O(M)
+   * XACKDEL: Acknowledges entries and deletes them from the stream. Returns a status code for each ID. Complexity: O(M)
    * for each id and M groups.
    */
   xackdel(key: Value, group: Value, id: List<Value>, options?: XackdelOptions): Result<S, F, number[]>;
   /**
-   * XNACK: Gives pending entries back: they stay pending, and any consumer can claim them. Takes O(log(N)) for each id
-   * and N pending entries.
+   * XNACK: Releases pending entries without acknowledging them, so that any consumer can claim them. Complexity:
+   * O(log(N)) for each id and N pending entries.
    */
   xnack(
     key: Value,
@@ -1728,8 +1788,8 @@ export interface Commands<S, F extends Form> {
     options?: XnackOptions,
   ): Result<S, F, number>;
   /**
-   * XPENDING: Shows the pending entries of a group and their consumers. Takes O(N) for N examined entries; the summary:
-   * O(N) for N consumers.
+   * XPENDING: Shows the pending entries of a group and their consumers. Complexity: O(N) for N examined entries; the
+   * summary: O(N) for N consumers.
    */
   xpending(
     key: Value,
@@ -1741,11 +1801,14 @@ export interface Commands<S, F extends Form> {
     options?: XpendingOptions,
   ): Result<S, F, PendingEntry<S>[]>;
   /**
-   * XPENDING: Shows the pending entries of a group and their consumers. Takes O(N) for N examined entries; the summary:
-   * O(N) for N consumers.
+   * XPENDING: Shows the pending entries of a group and their consumers. Complexity: O(N) for N examined entries; the
+   * summary: O(N) for N consumers.
    */
   xpending(key: Value, group: Value): Result<S, F, PendingSummary<S>>;
-  /** XCLAIM: Moves pending entries to another consumer. Takes O(log(N)) for each id and N pending entries. */
+  /**
+   * XCLAIM: Transfers ownership of pending entries to another consumer. Complexity: O(log(N)) for each id and N pending
+   * entries.
+   */
   xclaim(
     key: Value,
     group: Value,
@@ -1754,7 +1817,10 @@ export interface Commands<S, F extends Form> {
     id: List<Value>,
     options: XclaimOptions & { justid: true },
   ): Result<S, F, S[]>;
-  /** XCLAIM: Moves pending entries to another consumer. Takes O(log(N)) for each id and N pending entries. */
+  /**
+   * XCLAIM: Transfers ownership of pending entries to another consumer. Complexity: O(log(N)) for each id and N pending
+   * entries.
+   */
   xclaim(
     key: Value,
     group: Value,
@@ -1763,7 +1829,10 @@ export interface Commands<S, F extends Form> {
     id: List<Value>,
     options?: XclaimOptions & { justid?: false },
   ): Result<S, F, StreamEntry<S>[]>;
-  /** XCLAIM: Moves pending entries to another consumer. Takes O(log(N)) for each id and N pending entries. */
+  /**
+   * XCLAIM: Transfers ownership of pending entries to another consumer. Complexity: O(log(N)) for each id and N pending
+   * entries.
+   */
   xclaim(
     key: Value,
     group: Value,
@@ -1773,8 +1842,8 @@ export interface Commands<S, F extends Form> {
     options?: XclaimOptions,
   ): Result<S, F, S[] | StreamEntry<S>[]>;
   /**
-   * XAUTOCLAIM: Moves entries that have been pending for some time to another consumer, a few at a time. Takes O(1) for
-   * a small COUNT.
+   * XAUTOCLAIM: Incrementally scans for idle pending entries and transfers them to another consumer. Complexity: O(1)
+   * for a small COUNT.
    */
   xautoclaim(
     key: Value,
@@ -1785,8 +1854,8 @@ export interface Commands<S, F extends Form> {
     options: XautoclaimOptions & { justid: true },
   ): Result<S, F, { nextId: S; messages: S[]; deletedMessages: S[] }>;
   /**
-   * XAUTOCLAIM: Moves entries that have been pending for some time to another consumer, a few at a time. Takes O(1) for
-   * a small COUNT.
+   * XAUTOCLAIM: Incrementally scans for idle pending entries and transfers them to another consumer. Complexity: O(1)
+   * for a small COUNT.
    */
   xautoclaim(
     key: Value,
@@ -1797,8 +1866,8 @@ export interface Commands<S, F extends Form> {
     options?: XautoclaimOptions & { justid?: false },
   ): Result<S, F, { nextId: S; messages: StreamEntry<S>[]; deletedMessages: S[] }>;
   /**
-   * XAUTOCLAIM: Moves entries that have been pending for some time to another consumer, a few at a time. Takes O(1) for
-   * a small COUNT.
+   * XAUTOCLAIM: Incrementally scans for idle pending entries and transfers them to another consumer. Complexity: O(1)
+   * for a small COUNT.
    */
   xautoclaim(
     key: Value,
@@ -1812,25 +1881,25 @@ export interface Commands<S, F extends Form> {
     F,
     { nextId: S; messages: S[]; deletedMessages: S[] } | { nextId: S; messages: StreamEntry<S>[]; deletedMessages: S[] }
   >;
-  /** XGROUP CREATE: Creates a group that reads a stream after an id. Takes O(1). */
+  /** XGROUP CREATE: Creates a consumer group that starts reading after an ID. Complexity: O(1). */
   xgroupCreate(key: Value, group: Value, idSelector: Value, options?: XgroupCreateOptions): Result<S, F, 'OK'>;
-  /** XGROUP SETID: Sets the id after which a group reads. Takes O(1). */
+  /** XGROUP SETID: Sets the last delivered ID of a consumer group. Complexity: O(1). */
   xgroupSetid(key: Value, group: Value, idSelector: Value, options?: XgroupSetidOptions): Result<S, F, 'OK'>;
-  /** XGROUP DESTROY: Removes a group. Takes O(1); its memory is freed in steps. */
+  /** XGROUP DESTROY: Removes a consumer group. Complexity: O(1); its memory is freed incrementally. */
   xgroupDestroy(key: Value, group: Value): Result<S, F, number>;
-  /** XGROUP CREATECONSUMER: Creates a consumer in a group. Takes O(1). */
+  /** XGROUP CREATECONSUMER: Creates a consumer in a group. Complexity: O(1). */
   xgroupCreateconsumer(key: Value, group: Value, consumer: Value): Result<S, F, number>;
   /**
-   * XGROUP DELCONSUMER: Removes a consumer and its pending entries. Takes O(N log(N)) for N pending entries of the
-   * consumer.
+   * XGROUP DELCONSUMER: Removes a consumer and its pending entries. Complexity: O(N log(N)) for N pending entries of
+   * the consumer.
    */
   xgroupDelconsumer(key: Value, group: Value, consumer: Value): Result<S, F, number>;
-  /** XINFO STREAM: Shows details of a stream. Takes O(N) for the nodes of the stream. */
+  /** XINFO STREAM: Shows details of a stream. Complexity: O(N) for the nodes of the stream. */
   xinfoStream(
     key: Value,
     options: XinfoStreamOptions & { full: true },
   ): Result<S, F, { length: number; entries: StreamEntry<S>[]; [name: string]: unknown }>;
-  /** XINFO STREAM: Shows details of a stream. Takes O(N) for the nodes of the stream. */
+  /** XINFO STREAM: Shows details of a stream. Complexity: O(N) for the nodes of the stream. */
   xinfoStream(
     key: Value,
     options?: XinfoStreamOptions & { full?: false },
@@ -1844,7 +1913,7 @@ export interface Commands<S, F extends Form> {
       [name: string]: unknown;
     }
   >;
-  /** XINFO STREAM: Shows details of a stream. Takes O(N) for the nodes of the stream. */
+  /** XINFO STREAM: Shows details of a stream. Complexity: O(N) for the nodes of the stream. */
   xinfoStream(
     key: Value,
     options?: XinfoStreamOptions,
@@ -1859,136 +1928,145 @@ export interface Commands<S, F extends Form> {
         [name: string]: unknown;
       }
   >;
-  /** XINFO GROUPS: Lists the groups of a stream. Takes O(1). */
+  /** XINFO GROUPS: Lists the groups of a stream. Complexity: O(1). */
   xinfoGroups(key: Value): Result<S, F, Record<string, Reply<S>>[]>;
-  /** XINFO CONSUMERS: Lists the consumers of a group. Takes O(1). */
+  /** XINFO CONSUMERS: Lists the consumers of a group. Complexity: O(1). */
   xinfoConsumers(key: Value, group: Value): Result<S, F, Record<string, Reply<S>>[]>;
-  /** PFADD: Adds elements to a HyperLogLog, or creates it. Takes O(1) for each element. */
+  /** PFADD: Adds elements to a HyperLogLog. Creates the key if it does not exist. Complexity: O(1) for each element. */
   pfadd(key: Value, ...element: Value[]): Result<S, F, number>;
-  /** PFADD: Adds elements to a HyperLogLog, or creates it. Takes O(1) for each element. */
+  /** PFADD: Adds elements to a HyperLogLog. Creates the key if it does not exist. Complexity: O(1) for each element. */
   pfadd(key: Value, element?: List<Value>): Result<S, F, number>;
   /**
-   * PFCOUNT: Estimates the number of distinct elements that were added to one or more HyperLogLogs. Takes O(1) for one
-   * key whose cardinality is cached, O(N) for N keys otherwise.
+   * PFCOUNT: Estimates the number of distinct elements that were added to one or more HyperLogLogs. Complexity: O(1)
+   * for one key whose cardinality is cached, O(N) for N keys otherwise.
    */
   pfcount(...key: Value[]): Result<S, F, number>;
   /**
-   * PFCOUNT: Estimates the number of distinct elements that were added to one or more HyperLogLogs. Takes O(1) for one
-   * key whose cardinality is cached, O(N) for N keys otherwise.
+   * PFCOUNT: Estimates the number of distinct elements that were added to one or more HyperLogLogs. Complexity: O(1)
+   * for one key whose cardinality is cached, O(N) for N keys otherwise.
    */
   pfcount(key: List<Value>): Result<S, F, number>;
-  /** PFMERGE: Merges HyperLogLogs into one. Takes O(N) for N keys. */
+  /** PFMERGE: Merges HyperLogLogs into one. Complexity: O(N) for N keys. */
   pfmerge(destkey: Value, ...sourcekey: Value[]): Result<S, F, 'OK'>;
-  /** PFMERGE: Merges HyperLogLogs into one. Takes O(N) for N keys. */
+  /** PFMERGE: Merges HyperLogLogs into one. Complexity: O(N) for N keys. */
   pfmerge(destkey: Value, sourcekey: List<Value>): Result<S, F, 'OK'>;
-  /** DEL: Removes keys. Takes O(N) for N keys, and O(M) more for each collection of M elements. */
+  /** DEL: Removes keys. Complexity: O(N) for N keys, plus O(M) for each collection of M elements. */
   del(...key: Value[]): Result<S, F, number>;
-  /** DEL: Removes keys. Takes O(N) for N keys, and O(M) more for each collection of M elements. */
+  /** DEL: Removes keys. Complexity: O(N) for N keys, plus O(M) for each collection of M elements. */
   del(key: List<Value>): Result<S, F, number>;
   /**
-   * UNLINK: Removes keys; the memory of large values is freed later. Takes O(1) for each key, and later O(N) to free
-   * its N elements.
+   * UNLINK: Removes keys; the memory of large values is freed later. Complexity: O(1) for each key, and later O(N) to
+   * free its N elements.
    */
   unlink(...key: Value[]): Result<S, F, number>;
   /**
-   * UNLINK: Removes keys; the memory of large values is freed later. Takes O(1) for each key, and later O(N) to free
-   * its N elements.
+   * UNLINK: Removes keys; the memory of large values is freed later. Complexity: O(1) for each key, and later O(N) to
+   * free its N elements.
    */
   unlink(key: List<Value>): Result<S, F, number>;
-  /** EXISTS: Counts the keys that exist; a key that is named twice counts twice. Takes O(N) for N keys. */
+  /** EXISTS: Counts the keys that exist; a repeated key is counted each time. Complexity: O(N) for N keys. */
   exists(...key: Value[]): Result<S, F, number>;
-  /** EXISTS: Counts the keys that exist; a key that is named twice counts twice. Takes O(N) for N keys. */
+  /** EXISTS: Counts the keys that exist; a repeated key is counted each time. Complexity: O(N) for N keys. */
   exists(key: List<Value>): Result<S, F, number>;
-  /** TOUCH: Updates the access time of keys and counts those that exist. Takes O(N) for N keys. */
+  /** TOUCH: Updates the access time of keys and counts those that exist. Complexity: O(N) for N keys. */
   touch(...key: Value[]): Result<S, F, number>;
-  /** TOUCH: Updates the access time of keys and counts those that exist. Takes O(N) for N keys. */
+  /** TOUCH: Updates the access time of keys and counts those that exist. Complexity: O(N) for N keys. */
   touch(key: List<Value>): Result<S, F, number>;
-  /** TYPE: Returns the type of the value of a key. Takes O(1). */
+  /** TYPE: Returns the type of the value of a key. Complexity: O(1). */
   type(key: Value): Result<S, F, string>;
   /**
-   * KEYS: Returns all keys that match a pattern. Takes O(N) in the keys of the database, for short names and patterns.
+   * KEYS: Returns all keys that match a pattern. Complexity: O(N) for N keys in the database, assuming short key names
+   * and patterns.
    */
   keys(pattern: Value): Result<S, F, S[]>;
   /**
-   * SCAN: Iterates over the keys of a database, a few at a time. Takes O(1) for each call, O(N) for an iteration over N
-   * keys.
+   * SCAN: Incrementally iterates over the keys of a database. Complexity: O(1) for each call, O(N) for an iteration
+   * over N keys.
    */
   scan(cursor: Value, options?: ScanOptions): Result<S, F, { cursor: string; keys: S[] }>;
-  /** RANDOMKEY: Returns a random key. Takes O(1). */
+  /** RANDOMKEY: Returns a random key. Complexity: O(1). */
   randomkey(): Result<S, F, S | null>;
-  /** RENAME: Renames a key; replaces the key that has the new name. Takes O(1). */
+  /** RENAME: Renames a key, overwriting the destination if it exists. Complexity: O(1). */
   rename(key: Value, newkey: Value): Result<S, F, 'OK'>;
-  /** RENAMENX: Renames a key if no key has the new name. Takes O(1). */
+  /** RENAMENX: Renames a key only if the destination does not exist. Complexity: O(1). */
   renamenx(key: Value, newkey: Value): Result<S, F, number>;
   /**
-   * COPY: Copies the value of a key to another key, also in another database. Takes O(1) for strings, O(N) for
-   * collections of N elements.
+   * COPY: Copies the value of a key to another key, optionally in another database. Complexity: O(1) for strings, O(N)
+   * for collections of N elements.
    */
   copy(source: Value, destination: Value, options?: CopyOptions): Result<S, F, number>;
-  /** MOVE: Moves a key to another database. Takes O(1). */
+  /** MOVE: Moves a key to another database. Complexity: O(1). */
   move(key: Value, db: Integer, options?: MoveOptions): Result<S, F, number>;
-  /** OBJECT ENCODING: Returns the internal encoding of a value. Takes O(1). */
+  /** OBJECT ENCODING: Returns the internal encoding of a value. Complexity: O(1). */
   objectEncoding(key: Value): Result<S, F, S | null>;
-  /** OBJECT FREQ: Returns the logarithmic LFU counter of a key. Takes O(1). */
+  /** OBJECT FREQ: Returns the logarithmic LFU counter of a key. Complexity: O(1). */
   objectFreq(key: Value): Result<S, F, number | null>;
-  /** OBJECT IDLETIME: Returns the seconds since a key was last used. Takes O(1). */
+  /** OBJECT IDLETIME: Returns the seconds since a key was last used. Complexity: O(1). */
   objectIdletime(key: Value): Result<S, F, number | null>;
-  /** OBJECT REFCOUNT: Returns the number of references to a value. Takes O(1). */
+  /** OBJECT REFCOUNT: Returns the number of references to a value. Complexity: O(1). */
   objectRefcount(key: Value): Result<S, F, number | null>;
-  /** OBJECT VERSION: Returns a text that changes whenever the key does. Takes O(1). */
+  /** OBJECT VERSION: Returns a version token that changes whenever the key changes. Complexity: O(1). */
   objectVersion(key: Value): Result<S, F, S | null>;
-  /** LPUSH: Adds elements at the head of a list, or creates it. Takes O(1) for each element. */
+  /** LPUSH: Prepends elements to a list. Creates the key if it does not exist. Complexity: O(1) for each element. */
   lpush(key: Value, ...element: Value[]): Result<S, F, number>;
-  /** LPUSH: Adds elements at the head of a list, or creates it. Takes O(1) for each element. */
+  /** LPUSH: Prepends elements to a list. Creates the key if it does not exist. Complexity: O(1) for each element. */
   lpush(key: Value, element: List<Value>): Result<S, F, number>;
-  /** RPUSH: Adds elements at the tail of a list, or creates it. Takes O(1) for each element. */
+  /** RPUSH: Appends elements to a list. Creates the key if it does not exist. Complexity: O(1) for each element. */
   rpush(key: Value, ...element: Value[]): Result<S, F, number>;
-  /** RPUSH: Adds elements at the tail of a list, or creates it. Takes O(1) for each element. */
+  /** RPUSH: Appends elements to a list. Creates the key if it does not exist. Complexity: O(1) for each element. */
   rpush(key: Value, element: List<Value>): Result<S, F, number>;
-  /** LPUSHX: Adds elements at the head of a list if it exists. Takes O(1) for each element. */
+  /** LPUSHX: Prepends elements to a list only if the list exists. Complexity: O(1) for each element. */
   lpushx(key: Value, ...element: Value[]): Result<S, F, number>;
-  /** LPUSHX: Adds elements at the head of a list if it exists. Takes O(1) for each element. */
+  /** LPUSHX: Prepends elements to a list only if the list exists. Complexity: O(1) for each element. */
   lpushx(key: Value, element: List<Value>): Result<S, F, number>;
-  /** RPUSHX: Adds elements at the tail of a list if it exists. Takes O(1) for each element. */
+  /** RPUSHX: Appends elements to a list only if the list exists. Complexity: O(1) for each element. */
   rpushx(key: Value, ...element: Value[]): Result<S, F, number>;
-  /** RPUSHX: Adds elements at the tail of a list if it exists. Takes O(1) for each element. */
+  /** RPUSHX: Appends elements to a list only if the list exists. Complexity: O(1) for each element. */
   rpushx(key: Value, element: List<Value>): Result<S, F, number>;
-  /** LPOP: Removes elements from the head of a list and returns them. Takes O(N) for N elements removed. */
+  /** LPOP: Removes elements from the head of a list and returns them. Complexity: O(N) for N elements removed. */
   lpop(key: Value, count: Integer): Result<S, F, S[] | null>;
-  /** LPOP: Removes elements from the head of a list and returns them. Takes O(N) for N elements removed. */
+  /** LPOP: Removes elements from the head of a list and returns them. Complexity: O(N) for N elements removed. */
   lpop(key: Value): Result<S, F, S | null>;
-  /** RPOP: Removes elements from the tail of a list and returns them. Takes O(N) for N elements removed. */
+  /** RPOP: Removes elements from the tail of a list and returns them. Complexity: O(N) for N elements removed. */
   rpop(key: Value, count: Integer): Result<S, F, S[] | null>;
-  /** RPOP: Removes elements from the tail of a list and returns them. Takes O(N) for N elements removed. */
+  /** RPOP: Removes elements from the tail of a list and returns them. Complexity: O(N) for N elements removed. */
   rpop(key: Value): Result<S, F, S | null>;
-  /** LLEN: Counts the elements of a list. Takes O(1). */
+  /** LLEN: Counts the elements of a list. Complexity: O(1). */
   llen(key: Value): Result<S, F, number>;
-  /** LINDEX: Returns the element at an index of a list. Takes O(N) for N elements between it and the nearer end. */
+  /**
+   * LINDEX: Returns the element at an index of a list. Complexity: O(N) for N elements between the index and the nearer
+   * end of the list.
+   */
   lindex(key: Value, index: Integer): Result<S, F, S | null>;
-  /** LSET: Replaces the element at an index of a list. Takes O(N) for N elements between it and the nearer end. */
+  /**
+   * LSET: Replaces the element at an index of a list. Complexity: O(N) for N elements between the index and the nearer
+   * end of the list.
+   */
   lset(key: Value, index: Integer, element: Value): Result<S, F, 'OK'>;
-  /** LINSERT: Inserts an element before or after another one. Takes O(N) for N elements before the other one. */
+  /** LINSERT: Inserts an element before or after a pivot element. Complexity: O(N) for N elements before the pivot. */
   linsert(key: Value, where: 'BEFORE' | 'AFTER', pivot: Value, element: Value): Result<S, F, number>;
-  /** LRANGE: Returns a range of elements. Takes O(S+N) for N elements that begin S elements from the nearer end. */
+  /**
+   * LRANGE: Returns a range of elements. Complexity: O(S+N) for N elements that begin S elements from the nearer end.
+   */
   lrange(key: Value, start: Integer, stop: Integer): Result<S, F, S[]>;
-  /** LTRIM: Removes all elements outside a range. Takes O(N) for N elements removed. */
+  /** LTRIM: Removes all elements outside a range. Complexity: O(N) for N elements removed. */
   ltrim(key: Value, start: Integer, stop: Integer): Result<S, F, 'OK'>;
-  /** LREM: Removes the elements that equal a value. Takes O(N+M) for N elements, M of them removed. */
+  /** LREM: Removes the elements that equal a value. Complexity: O(N+M) for N elements, M of them removed. */
   lrem(key: Value, count: Integer, element: Value): Result<S, F, number>;
-  /** LPOS: Returns the indexes of the elements that equal a value. Takes O(N) for N elements compared. */
+  /** LPOS: Returns the indexes of the elements that equal a value. Complexity: O(N) for N elements compared. */
   lpos(key: Value, element: Value, options: LposOptions & { count: Integer }): Result<S, F, number[]>;
-  /** LPOS: Returns the indexes of the elements that equal a value. Takes O(N) for N elements compared. */
+  /** LPOS: Returns the indexes of the elements that equal a value. Complexity: O(N) for N elements compared. */
   lpos(key: Value, element: Value, options?: LposOptions & { count?: undefined }): Result<S, F, number | null>;
-  /** LPOS: Returns the indexes of the elements that equal a value. Takes O(N) for N elements compared. */
+  /** LPOS: Returns the indexes of the elements that equal a value. Complexity: O(N) for N elements compared. */
   lpos(key: Value, element: Value, options?: LposOptions): Result<S, F, number[] | number | null>;
-  /** LMOVE: Moves an element from an end of a list to an end of another. Takes O(1). */
+  /** LMOVE: Pops an element from one list and pushes it to another. Complexity: O(1). */
   lmove(
     source: Value,
     destination: Value,
     wherefrom: 'LEFT' | 'RIGHT',
     whereto: 'LEFT' | 'RIGHT',
   ): Result<S, F, S | null>;
-  /** LMOVEM: Moves elements from an end of a list to an end of another. Takes O(N) for N elements moved. */
+  /** LMOVEM: Pops multiple elements from one list and pushes them to another. Complexity: O(N) for N elements moved. */
   lmovem(
     source: Value,
     destination: Value,
@@ -1997,12 +2075,12 @@ export interface Commands<S, F extends Form> {
     options?: LmovemOptions,
   ): Result<S, F, S[] | null>;
   /**
-   * RPOPLPUSH: Moves the last element of a list to the head of another. Takes O(1). @deprecated Use `LMOVE` with the
-   * `RIGHT` and `LEFT` arguments.
+   * RPOPLPUSH: Moves the last element of a list to the head of another. Complexity: O(1). @deprecated Use `LMOVE` with
+   * the `RIGHT` and `LEFT` arguments.
    */
   rpoplpush(source: Value, destination: Value): Result<S, F, S | null>;
   /**
-   * LMPOP: Removes elements from the first of several lists that is not empty. Takes O(N+M) for N keys and M elements
+   * LMPOP: Removes and returns elements from the first non-empty list. Complexity: O(N+M) for N keys and M elements
    * removed.
    */
   lmpop(
@@ -2011,99 +2089,101 @@ export interface Commands<S, F extends Form> {
     options?: LmpopOptions,
   ): Result<S, F, [key: S, elements: S[]] | null>;
   /**
-   * DUMP: Returns the value of a key in the format that RESTORE reads. Takes O(N*M) for N elements of M bytes on
+   * DUMP: Returns the value of a key in the format that RESTORE reads. Complexity: O(N*M) for N elements of M bytes on
    * average.
    */
   dump(key: Value): Result<S, F, Buffer | null>;
   /**
-   * RESTORE: Creates a key from the output of DUMP. Takes O(N*M) for N elements of M bytes on average, O(N*M*log(N))
-   * for sorted sets.
+   * RESTORE: Creates a key from the output of DUMP. Complexity: O(N*M) for N elements of M bytes on average,
+   * O(N*M*log(N)) for sorted sets.
    */
   restore(key: Value, ttl: Integer, serializedValue: Value, options?: RestoreOptions): Result<S, F, 'OK'>;
-  /** EXPIRE: Sets the time to live of a key in seconds. Takes O(1). */
+  /** EXPIRE: Sets the time to live of a key in seconds. Complexity: O(1). */
   expire(key: Value, seconds: Integer, options?: ExpireOptions): Result<S, F, number>;
-  /** PEXPIRE: Sets the time to live of a key in milliseconds. Takes O(1). */
+  /** PEXPIRE: Sets the time to live of a key in milliseconds. Complexity: O(1). */
   pexpire(key: Value, milliseconds: Integer, options?: PexpireOptions): Result<S, F, number>;
-  /** EXPIREAT: Sets the Unix time in seconds at which a key expires. Takes O(1). */
+  /** EXPIREAT: Sets the Unix time in seconds at which a key expires. Complexity: O(1). */
   expireat(key: Value, unixTimeSeconds: Integer, options?: ExpireatOptions): Result<S, F, number>;
-  /** PEXPIREAT: Sets the Unix time in milliseconds at which a key expires. Takes O(1). */
+  /** PEXPIREAT: Sets the Unix time in milliseconds at which a key expires. Complexity: O(1). */
   pexpireat(key: Value, unixTimeMilliseconds: Integer, options?: PexpireatOptions): Result<S, F, number>;
-  /** TTL: Returns the time to live of a key in seconds. Takes O(1). */
+  /** TTL: Returns the time to live of a key in seconds. Complexity: O(1). */
   ttl(key: Value): Result<S, F, number>;
-  /** PTTL: Returns the time to live of a key in milliseconds. Takes O(1). */
+  /** PTTL: Returns the time to live of a key in milliseconds. Complexity: O(1). */
   pttl(key: Value): Result<S, F, number>;
-  /** EXPIRETIME: Returns the Unix time in seconds at which a key expires. Takes O(1). */
+  /** EXPIRETIME: Returns the Unix time in seconds at which a key expires. Complexity: O(1). */
   expiretime(key: Value): Result<S, F, number>;
-  /** PEXPIRETIME: Returns the Unix time in milliseconds at which a key expires. Takes O(1). */
+  /** PEXPIRETIME: Returns the Unix time in milliseconds at which a key expires. Complexity: O(1). */
   pexpiretime(key: Value): Result<S, F, number>;
-  /** PERSIST: Removes the expiry of a key. Takes O(1). */
+  /** PERSIST: Removes the expiry of a key. Complexity: O(1). */
   persist(key: Value): Result<S, F, number>;
-  /** DBSIZE: Counts the keys of the database. Takes O(1). */
+  /** DBSIZE: Counts the keys of the database. Complexity: O(1). */
   dbsize(): Result<S, F, number>;
-  /** FLUSHDB: Removes all keys of the database. Takes O(N) for N keys of the database. */
+  /** FLUSHDB: Removes all keys of the database. Complexity: O(N) for N keys of the database. */
   flushdb(options?: FlushdbOptions): Result<S, F, 'OK'>;
-  /** FLUSHALL: Removes all keys of all databases. Takes O(N) for N keys of all databases. */
+  /** FLUSHALL: Removes all keys of all databases. Complexity: O(N) for N keys of all databases. */
   flushall(options?: FlushallOptions): Result<S, F, 'OK'>;
-  /** SWAPDB: Exchanges two databases. Takes O(N) for N clients that watch or wait for keys of these databases. */
+  /** SWAPDB: Swaps two databases. Complexity: O(N) for N clients that watch or wait for keys of these databases. */
   swapdb(index1: Integer, index2: Integer): Result<S, F, 'OK'>;
-  /** MEMORY USAGE: Returns the memory usage of a key in bytes. Takes O(N) for N samples. */
+  /** MEMORY USAGE: Returns the memory usage of a key in bytes. Complexity: O(N) for N samples. */
   memoryUsage(key: Value, options?: MemoryUsageOptions): Result<S, F, number | null>;
   /**
-   * PUBLISH: Sends a message to the subscribers of a channel. Takes O(N+M) for N subscribers of the channel and M
+   * PUBLISH: Sends a message to the subscribers of a channel. Complexity: O(N+M) for N subscribers of the channel and M
    * patterns.
    */
   publish(channel: Value, message: Value): Result<S, F, number>;
-  /** SPUBLISH: Sends a message to the subscribers of a shard channel. Takes O(N) for N subscribers of the channel. */
+  /**
+   * SPUBLISH: Sends a message to the subscribers of a shard channel. Complexity: O(N) for N subscribers of the channel.
+   */
   spublish(shardchannel: Value, message: Value): Result<S, F, number>;
-  /** PUBSUB CHANNELS: Lists the channels with subscribers. Takes O(N) for N channels. */
+  /** PUBSUB CHANNELS: Lists the channels with subscribers. Complexity: O(N) for N channels. */
   pubsubChannels(pattern?: Value): Result<S, F, S[]>;
-  /** PUBSUB NUMPAT: Counts the patterns with subscribers. Takes O(1). */
+  /** PUBSUB NUMPAT: Counts the patterns with subscribers. Complexity: O(1). */
   pubsubNumpat(): Result<S, F, number>;
-  /** PUBSUB NUMSUB: Counts the subscribers of channels. Takes O(N) for N names. */
+  /** PUBSUB NUMSUB: Counts the subscribers of channels. Complexity: O(N) for N names. */
   pubsubNumsub(...channel: Value[]): Result<S, F, Record<string, number>>;
-  /** PUBSUB NUMSUB: Counts the subscribers of channels. Takes O(N) for N names. */
+  /** PUBSUB NUMSUB: Counts the subscribers of channels. Complexity: O(N) for N names. */
   pubsubNumsub(channel?: List<Value>): Result<S, F, Record<string, number>>;
-  /** PUBSUB SHARDCHANNELS: Lists the shard channels with subscribers. Takes O(N) for N channels. */
+  /** PUBSUB SHARDCHANNELS: Lists the shard channels with subscribers. Complexity: O(N) for N channels. */
   pubsubShardchannels(pattern?: Value): Result<S, F, S[]>;
-  /** PUBSUB SHARDNUMSUB: Counts the subscribers of shard channels. Takes O(N) for N names. */
+  /** PUBSUB SHARDNUMSUB: Counts the subscribers of shard channels. Complexity: O(N) for N names. */
   pubsubShardnumsub(...shardchannel: Value[]): Result<S, F, Record<string, number>>;
-  /** PUBSUB SHARDNUMSUB: Counts the subscribers of shard channels. Takes O(N) for N names. */
+  /** PUBSUB SHARDNUMSUB: Counts the subscribers of shard channels. Complexity: O(N) for N names. */
   pubsubShardnumsub(shardchannel?: List<Value>): Result<S, F, Record<string, number>>;
-  /** EVAL: Runs a script. Takes That of the script. */
+  /** EVAL: Runs a script. Complexity: Depends on the script. */
   eval(script: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** EVAL_RO: Runs a script, which must not write. Takes That of the script. */
+  /** EVAL_RO: Runs a script in read-only mode. Complexity: Depends on the script. */
   evalRo(script: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** EVALSHA: Runs a stored script. Takes That of the script. */
+  /** EVALSHA: Runs a cached script. Complexity: Depends on the script. */
   evalsha(sha1: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** EVALSHA_RO: Runs a stored script, which must not write. Takes That of the script. */
+  /** EVALSHA_RO: Runs a cached script in read-only mode. Complexity: Depends on the script. */
   evalshaRo(sha1: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** FCALL: Runs a function. Takes That of the script. */
+  /** FCALL: Runs a function. Complexity: Depends on the script. */
   fcall(functionName: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** FCALL_RO: Runs a function, which must not write. Takes That of the script. */
+  /** FCALL_RO: Runs a function in read-only mode. Complexity: Depends on the script. */
   fcallRo(functionName: Value, key?: List<Value>, arg?: List<Value>): Result<S, F, Reply<S>>;
-  /** SCRIPT FLUSH: Removes all stored scripts. Takes O(N) for N scripts. */
+  /** SCRIPT FLUSH: Clears the script cache. Complexity: O(N) for N scripts. */
   scriptFlush(options?: ScriptFlushOptions): Result<S, F, 'OK'>;
-  /** SCRIPT EXISTS: Checks which scripts are stored. Takes O(N) for N scripts. */
+  /** SCRIPT EXISTS: Checks which scripts are cached. Complexity: O(N) for N scripts. */
   scriptExists(...sha1: Value[]): Result<S, F, number[]>;
-  /** SCRIPT EXISTS: Checks which scripts are stored. Takes O(N) for N scripts. */
+  /** SCRIPT EXISTS: Checks which scripts are cached. Complexity: O(N) for N scripts. */
   scriptExists(sha1: List<Value>): Result<S, F, number[]>;
-  /** SCRIPT LOAD: Stores a script without running it. Takes O(N) for N bytes. */
+  /** SCRIPT LOAD: Caches a script without running it. Complexity: O(N) for N bytes. */
   scriptLoad(script: Value): Result<S, F, S>;
-  /** FUNCTION RESTORE: Loads the libraries of a dump. Takes O(N) for N functions. */
+  /** FUNCTION RESTORE: Restores libraries from a FUNCTION DUMP payload. Complexity: O(N) for N functions. */
   functionRestore(serializedValue: Value, options?: FunctionRestoreOptions): Result<S, F, 'OK'>;
-  /** FUNCTION LIST: Lists libraries and their functions. Takes O(N) for N functions. */
+  /** FUNCTION LIST: Lists libraries and their functions. Complexity: O(N) for N functions. */
   functionList(options?: FunctionListOptions): Result<S, F, Record<string, Reply<S>>[]>;
-  /** FUNCTION LOAD: Loads a library. Takes O(1). */
+  /** FUNCTION LOAD: Loads a library. Complexity: O(1). */
   functionLoad(functionCode: Value, options?: FunctionLoadOptions): Result<S, F, S>;
-  /** FUNCTION FLUSH: Deletes all libraries. Takes O(N) for N functions. */
+  /** FUNCTION FLUSH: Deletes all libraries. Complexity: O(N) for N functions. */
   functionFlush(options?: FunctionFlushOptions): Result<S, F, 'OK'>;
-  /** FUNCTION DELETE: Deletes a library. Takes O(1). */
+  /** FUNCTION DELETE: Deletes a library. Complexity: O(1). */
   functionDelete(libraryName: Value): Result<S, F, 'OK'>;
-  /** FUNCTION DUMP: Serializes all libraries. Takes O(N) for N functions. */
+  /** FUNCTION DUMP: Serializes all libraries. Complexity: O(N) for N functions. */
   functionDump(): Result<S, F, Buffer>;
   /**
-   * TRIMSLOTS: Internal: a Redis master has its replicas delete the keys of slots. Takes O(N) for N keys in the slots;
-   * without cluster mode, in their shards.
+   * TRIMSLOTS: Internal: sent by a Redis master to make its replicas delete the keys of slots. Complexity: O(N) for N
+   * keys in the slots; without cluster mode, in their shards.
    */
   trimslots(
     slots:
@@ -2111,83 +2191,83 @@ export interface Commands<S, F extends Form> {
       | { startslot: Integer; endslot: Integer },
   ): Result<S, F, 'OK'>;
   /**
-   * TRIMSLOTS: Internal: a Redis master has its replicas delete the keys of slots. Takes O(N) for N keys in the slots;
-   * without cluster mode, in their shards.
+   * TRIMSLOTS: Internal: sent by a Redis master to make its replicas delete the keys of slots. Complexity: O(N) for N
+   * keys in the slots; without cluster mode, in their shards.
    */
   trimslots(startslot: Integer, endslot: Integer): Result<S, F, 'OK'>;
   /**
-   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.GET: Returns the values at one or more paths as JSON. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonGet<T = JsonValue>(key: Value, path: JsonPath): Result<S, F, NoInfer<T>[] | null>;
   /**
-   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.GET: Returns the values at one or more paths as JSON. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonGet<T = JsonValue>(key: Value, path?: LegacyJsonPath): Result<S, F, NoInfer<T> | null>;
   /**
-   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.GET: Returns the values at one or more paths as JSON. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonGet<T = JsonValue>(key: Value, path: Value): Result<S, F, NoInfer<T> | NoInfer<T>[] | null>;
   /**
-   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.GET: Returns the values at one or more paths as JSON. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonGet(key: Value, ...path: Value[]): Result<S, F, JsonValue | null>;
   /**
-   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.GET: Returns the values at one or more paths as JSON. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonGet(key: Value, path?: List<Value>): Result<S, F, JsonValue | null>;
   /**
-   * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
-   * path visits.
+   * JSON.MGET: Returns the values at a path in several documents. Complexity: O(N) for the N bytes of the values that
+   * the path visits.
    */
   jsonMget<T = JsonValue>(key: List<Value>, path: JsonPath): Result<S, F, (NoInfer<T>[] | null)[]>;
   /**
-   * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
-   * path visits.
+   * JSON.MGET: Returns the values at a path in several documents. Complexity: O(N) for the N bytes of the values that
+   * the path visits.
    */
   jsonMget<T = JsonValue>(key: List<Value>, path: LegacyJsonPath): Result<S, F, (NoInfer<T> | null)[]>;
   /**
-   * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
-   * path visits.
+   * JSON.MGET: Returns the values at a path in several documents. Complexity: O(N) for the N bytes of the values that
+   * the path visits.
    */
   jsonMget<T = JsonValue>(key: List<Value>, path: Value): Result<S, F, (NoInfer<T> | NoInfer<T>[] | null)[]>;
   /**
-   * JSON.TYPE: Returns the types of the values at a path. Takes O(N) for the N bytes of the values that the path
+   * JSON.TYPE: Returns the types of the values at a path. Complexity: O(N) for the N bytes of the values that the path
    * visits.
    */
   jsonType(key: Value, path?: Value): Result<S, F, S | null | S[]>;
   /**
-   * JSON.STRLEN: Returns the bytes of the strings at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.STRLEN: Returns the lengths in bytes of the strings at a path. Complexity: O(N) for the N bytes of the values
+   * that the path visits.
    */
   jsonStrlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.ARRLEN: Returns the lengths of the arrays at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.ARRLEN: Returns the lengths of the arrays at a path. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonArrlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.OBJLEN: Returns the numbers of members of the objects at a path. Takes O(N) for the N bytes of the values that
-   * the path visits.
+   * JSON.OBJLEN: Returns the number of keys in each object at a path. Complexity: O(N) for the N bytes of the values
+   * that the path visits.
    */
   jsonObjlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.OBJKEYS: Returns the names in the objects at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.OBJKEYS: Returns the keys of the objects at a path. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonObjkeys(key: Value, path?: Value): Result<S, F, S[] | null | (S[] | null)[]>;
   /**
-   * JSON.RESP: Returns the values at a path as nested replies. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.RESP: Returns the values at a path as nested replies. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonResp(key: Value, path?: Value): Result<S, F, Reply<S>>;
   /**
-   * JSON.ARRINDEX: Returns the first index of a value in the arrays at a path. Takes O(N) for the N bytes of the values
-   * that the path visits.
+   * JSON.ARRINDEX: Returns the first index of a value in the arrays at a path. Complexity: O(N) for the N bytes of the
+   * values that the path visits.
    */
   jsonArrindex(
     key: Value,
@@ -2197,17 +2277,18 @@ export interface Commands<S, F extends Form> {
     stop?: Integer,
   ): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.DEBUG MEMORY: Returns the bytes that the values at a path take. Takes O(N) for the N bytes of the values that
-   * the path visits.
+   * JSON.DEBUG MEMORY: Returns the memory usage of the values at a path. Complexity: O(N) for the N bytes of the values
+   * that the path visits.
    */
   jsonDebugMemory(key: Value, path?: Value): Result<S, F, number | number[]>;
   /**
-   * JSON.SET: Sets a document, or the values at a path. Takes O(N) for the N bytes of the values that the path visits.
+   * JSON.SET: Sets a document, or the values at a path. Complexity: O(N) for the N bytes of the values that the path
+   * visits.
    */
   jsonSet(key: Value, path: Value, value: JsonInput, options?: JsonSetOptions): Result<S, F, 'OK' | null>;
   /**
-   * JSON.MSET: Sets values in several documents, all or none. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.MSET: Sets values in several documents, all or none. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonMset(
     triplet:
@@ -2215,52 +2296,58 @@ export interface Commands<S, F extends Form> {
       | { key: Value; path: Value; value: JsonInput },
   ): Result<S, F, 'OK'>;
   /**
-   * JSON.MSET: Sets values in several documents, all or none. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.MSET: Sets values in several documents, all or none. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonMset(key: Value, path: Value, value: JsonInput): Result<S, F, 'OK'>;
   /**
-   * JSON.MERGE: Merges a patch into the values at a path. Takes O(N) for the N bytes of the values that the path
+   * JSON.MERGE: Merges a patch into the values at a path. Complexity: O(N) for the N bytes of the values that the path
    * visits.
    */
   jsonMerge(key: Value, path: Value, value: JsonInput): Result<S, F, 'OK' | null>;
   /**
-   * JSON.DEL: Deletes a document, or the values at a path. Takes O(N) for the N bytes of the values that the path
+   * JSON.DEL: Deletes a document, or the values at a path. Complexity: O(N) for the N bytes of the values that the path
    * visits.
    */
   jsonDel(key: Value, path?: Value): Result<S, F, number>;
-  /** JSON.FORGET: Does the same as JSON.DEL. Takes O(N) for the N bytes of the values that the path visits. */
+  /** JSON.FORGET: Does the same as JSON.DEL. Complexity: O(N) for the N bytes of the values that the path visits. */
   jsonForget(key: Value, path?: Value): Result<S, F, number>;
   /**
-   * JSON.CLEAR: Empties the arrays and objects at a path, and sets numbers to 0. Takes O(N) for the N bytes of the
-   * values that the path visits.
+   * JSON.CLEAR: Empties the arrays and objects at a path, and sets numbers to 0. Complexity: O(N) for the N bytes of
+   * the values that the path visits.
    */
   jsonClear(key: Value, path?: Value): Result<S, F, number>;
-  /** JSON.TOGGLE: Negates the booleans at a path. Takes O(N) for the N bytes of the values that the path visits. */
+  /**
+   * JSON.TOGGLE: Negates the booleans at a path. Complexity: O(N) for the N bytes of the values that the path visits.
+   */
   jsonToggle(key: Value, path: Value): Result<S, F, boolean | null | (boolean | null)[]>;
-  /** JSON.NUMINCRBY: Adds to the numbers at a path. Takes O(N) for the N bytes of the values that the path visits. */
+  /**
+   * JSON.NUMINCRBY: Adds to the numbers at a path. Complexity: O(N) for the N bytes of the values that the path visits.
+   */
   jsonNumincrby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
   /**
-   * JSON.NUMMULTBY: Multiplies the numbers at a path. Takes O(N) for the N bytes of the values that the path visits.
+   * JSON.NUMMULTBY: Multiplies the numbers at a path. Complexity: O(N) for the N bytes of the values that the path
+   * visits.
    */
   jsonNummultby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
   /**
-   * JSON.NUMPOWBY: Raises the numbers at a path to a power. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.NUMPOWBY: Raises the numbers at a path to a power. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonNumpowby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
   /**
-   * JSON.STRAPPEND: Appends to the strings at a path. Takes O(N) for the N bytes of the values that the path visits.
+   * JSON.STRAPPEND: Appends to the strings at a path. Complexity: O(N) for the N bytes of the values that the path
+   * visits.
    */
   jsonStrappend(key: Value, path: Value, value: JsonInput): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.ARRAPPEND: Appends values to the arrays at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.ARRAPPEND: Appends values to the arrays at a path. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonArrappend(key: Value, path: Value, ...value: JsonInput[]): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.ARRINSERT: Inserts values into the arrays at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.ARRINSERT: Inserts values into the arrays at a path. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonArrinsert(
     key: Value,
@@ -2269,88 +2356,99 @@ export interface Commands<S, F extends Form> {
     ...value: JsonInput[]
   ): Result<S, F, number | null | (number | null)[]>;
   /**
-   * JSON.ARRPOP: Removes and returns an element of the arrays at a path. Takes O(N) for the N bytes of the values that
-   * the path visits.
+   * JSON.ARRPOP: Removes and returns an element of the arrays at a path. Complexity: O(N) for the N bytes of the values
+   * that the path visits.
    */
   jsonArrpop(key: Value, path?: Value, index?: Integer): Result<S, F, JsonValue>;
   /**
-   * JSON.ARRTRIM: Keeps only a range of the arrays at a path. Takes O(N) for the N bytes of the values that the path
-   * visits.
+   * JSON.ARRTRIM: Keeps only a range of the arrays at a path. Complexity: O(N) for the N bytes of the values that the
+   * path visits.
    */
   jsonArrtrim(key: Value, path: Value, start: Integer, stop: Integer): Result<S, F, number | null | (number | null)[]>;
-  /** BF.RESERVE: Creates an empty Bloom filter. Takes O(1). */
+  /** BF.RESERVE: Creates an empty Bloom filter. Complexity: O(1). */
   bfReserve(key: Value, errorRate: Double, capacity: Integer, options?: BfReserveOptions): Result<S, F, 'OK'>;
-  /** BF.ADD: Adds an item to a Bloom filter, and tells whether it was new. Takes O(K) for K hashes in all layers. */
+  /**
+   * BF.ADD: Adds an item to a Bloom filter, and returns whether it was new. Complexity: O(K) for K hashes in all
+   * layers.
+   */
   bfAdd(key: Value, item: Value): Result<S, F, boolean>;
   /**
-   * BF.MADD: Adds items to a Bloom filter, and tells which were new. Takes O(N * K) for N items and K hashes in all
-   * layers.
+   * BF.MADD: Adds items to a Bloom filter, and returns for each whether it was new. Complexity: O(N * K) for N items
+   * and K hashes in all layers.
    */
   bfMadd(key: Value, ...item: Value[]): Result<S, F, (boolean | Error)[]>;
   /**
-   * BF.MADD: Adds items to a Bloom filter, and tells which were new. Takes O(N * K) for N items and K hashes in all
-   * layers.
+   * BF.MADD: Adds items to a Bloom filter, and returns for each whether it was new. Complexity: O(N * K) for N items
+   * and K hashes in all layers.
    */
   bfMadd(key: Value, item: List<Value>): Result<S, F, (boolean | Error)[]>;
   /**
-   * BF.INSERT: Adds items to a Bloom filter, which it creates with the given sizes if it does not exist. Takes O(N * K)
-   * for N items and K hashes in all layers.
+   * BF.INSERT: Adds items to a Bloom filter, creating the filter with the given options if it does not exist.
+   * Complexity: O(N * K) for N items and K hashes in all layers.
    */
   bfInsert(key: Value, item: List<Value>, options?: BfInsertOptions): Result<S, F, (boolean | Error)[]>;
   /**
-   * BF.LOADCHUNK: Restores a part of a Bloom filter from a reply of BF.SCANDUMP. Takes O(N) for the N bytes of the
+   * BF.LOADCHUNK: Restores a chunk of a Bloom filter that BF.SCANDUMP returned. Complexity: O(N) for the N bytes of the
    * chunk.
    */
   bfLoadchunk(key: Value, iterator: Integer, data: Value): Result<S, F, 'OK'>;
   /**
-   * BF.SCANDUMP: Returns the next part of a Bloom filter, for BF.LOADCHUNK. Takes O(N) for the N bytes of the chunk.
+   * BF.SCANDUMP: Returns the next chunk of a Bloom filter, for BF.LOADCHUNK. Complexity: O(N) for the N bytes of the
+   * chunk.
    */
   bfScandump(key: Value, iterator: Integer): Result<S, F, { iterator: number; chunk: Buffer }>;
-  /** BF.EXISTS: Tells whether an item may have been added to a Bloom filter. Takes O(K) for K hashes in all layers. */
+  /**
+   * BF.EXISTS: Checks whether an item may have been added to a Bloom filter. Complexity: O(K) for K hashes in all
+   * layers.
+   */
   bfExists(key: Value, item: Value): Result<S, F, boolean>;
   /**
-   * BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all
-   * layers.
+   * BF.MEXISTS: Checks which items may have been added to a Bloom filter. Complexity: O(N * K) for N items and K hashes
+   * in all layers.
    */
   bfMexists(key: Value, ...item: Value[]): Result<S, F, boolean[]>;
   /**
-   * BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all
-   * layers.
+   * BF.MEXISTS: Checks which items may have been added to a Bloom filter. Complexity: O(N * K) for N items and K hashes
+   * in all layers.
    */
   bfMexists(key: Value, item: List<Value>): Result<S, F, boolean[]>;
-  /** BF.CARD: Returns the number of items that were new to a Bloom filter. Takes O(1). */
+  /** BF.CARD: Returns the number of items that a Bloom filter has detected as unique. Complexity: O(1). */
   bfCard(key: Value): Result<S, F, number>;
-  /** BF.INFO: Returns the sizes of a Bloom filter. Takes O(1). */
+  /** BF.INFO: Returns the capacity, size, item count and other properties of a Bloom filter. Complexity: O(1). */
   bfInfo(key: Value, options?: BfInfoOptions): Result<S, F, Record<string, number | null>>;
-  /** FT.CREATE: Creates an index of hashes or JSON documents. Takes O(1); the keys are read in steps. */
+  /**
+   * FT.CREATE: Creates an index of hashes or JSON documents. Complexity: O(1); existing keys are indexed incrementally.
+   */
   ftCreate(index: Value, field: List<Value | readonly Value[]>, options?: FtCreateOptions): Result<S, F, 'OK'>;
-  /** FT.ALTER: Adds fields to an index. Takes O(1); the keys are read in steps. */
+  /** FT.ALTER: Adds fields to an index. Complexity: O(1); existing keys are indexed incrementally. */
   ftAlter(index: Value, field: List<Value | readonly Value[]>): Result<S, F, 'OK'>;
-  /** FT.DROPINDEX: Deletes an index, and with DD its keys. Takes O(1); with DD O(N) for N documents, in steps. */
+  /** FT.DROPINDEX: Deletes an index, and with DD its keys. Complexity: O(1); with DD O(N) for N documents, in steps. */
   ftDropindex(index: Value, options?: FtDropindexOptions): Result<S, F, 'OK'>;
-  /** FT.ALIASADD: Gives an index another name. Takes O(1); the keys are read in steps. */
+  /** FT.ALIASADD: Gives an index another name. Complexity: O(1); existing keys are indexed incrementally. */
   ftAliasadd(alias: Value, index: Value): Result<S, F, 'OK'>;
-  /** FT.ALIASUPDATE: Adds an alias, or moves it to an index. Takes O(1); the keys are read in steps. */
+  /**
+   * FT.ALIASUPDATE: Adds an alias, or moves it to an index. Complexity: O(1); existing keys are indexed incrementally.
+   */
   ftAliasupdate(alias: Value, index: Value): Result<S, F, 'OK'>;
-  /** FT.ALIASDEL: Deletes an alias. Takes O(1); the keys are read in steps. */
+  /** FT.ALIASDEL: Deletes an alias. Complexity: O(1); existing keys are indexed incrementally. */
   ftAliasdel(alias: Value): Result<S, F, 'OK'>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Takes O(N) for N indexes. */
+  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
   ftList(options: FtListOptions & { withcode: true }): Result<S, F, S[][][]>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Takes O(N) for N indexes. */
+  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
   ftList(options?: FtListOptions & { withcode?: false }): Result<S, F, S[]>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Takes O(N) for N indexes. */
+  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
   ftList(options?: FtListOptions): Result<S, F, S[][][] | S[]>;
-  /** FT.SEARCH: Returns the documents that match a query. Takes O(N) for N documents, in steps. */
+  /** FT.SEARCH: Returns the documents that match a query. Complexity: O(N) for N documents, in steps. */
   ftSearch<T = SearchFields<S>>(
     index: Value,
     query: Value,
     options?: FtSearchOptions,
   ): Result<S, F, SearchResult<S, NoInfer<T>>>;
-  /** FT.EXPLAIN: Shows how a query is parsed. Takes O(N) for N parts of the query. */
+  /** FT.EXPLAIN: Shows how a query is parsed. Complexity: O(N) for N parts of the query. */
   ftExplain(index: Value, query: Value, options?: FtExplainOptions): Result<S, F, S>;
-  /** FT.EXPLAINCLI: Shows how a query is parsed, as an array of lines. Takes O(N) for N parts of the query. */
+  /** FT.EXPLAINCLI: Shows how a query is parsed, as an array of lines. Complexity: O(N) for N parts of the query. */
   ftExplaincli(index: Value, query: Value, options?: FtExplaincliOptions): Result<S, F, S[]>;
-  /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */
+  /** FT.INFO: Describes an index. Complexity: O(N) for N documents, in steps. */
   ftInfo(index: Value): Result<
     S,
     F,
@@ -2364,28 +2462,40 @@ export interface Commands<S, F extends Form> {
       [name: string]: Reply<S>;
     }
   >;
-  /** FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Takes O(N) for N documents, in steps. */
+  /**
+   * FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Complexity: O(N) for N documents, in
+   * steps.
+   */
   ftAggregate(
     index: Value,
     query: Value,
     steps: Iterable<readonly Value[]>,
     options: FtAggregateOptions & { withcursor: true },
   ): Result<S, F, AggregateResult<S> & { cursor: number }>;
-  /** FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Takes O(N) for N documents, in steps. */
+  /**
+   * FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Complexity: O(N) for N documents, in
+   * steps.
+   */
   ftAggregate(
     index: Value,
     query: Value,
     steps?: Iterable<readonly Value[]>,
     options?: FtAggregateOptions & { withcursor?: false },
   ): Result<S, F, AggregateResult<S>>;
-  /** FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Takes O(N) for N documents, in steps. */
+  /**
+   * FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Complexity: O(N) for N documents, in
+   * steps.
+   */
   ftAggregate(
     index: Value,
     query: Value,
     steps?: Iterable<readonly Value[]>,
     options?: FtAggregateOptions,
   ): Result<S, F, (AggregateResult<S> & { cursor: number }) | AggregateResult<S>>;
-  /** FT.HYBRID: Searches by words and by a vector, and merges the hits. Takes O(N) for N documents, in steps. */
+  /**
+   * FT.HYBRID: Runs a text search and a vector search, and combines their results. Complexity: O(N) for N documents, in
+   * steps.
+   */
   ftHybrid(
     index: Value,
     query: Value,
@@ -2394,26 +2504,26 @@ export interface Commands<S, F extends Form> {
     steps?: Iterable<readonly Value[]>,
     options?: FtHybridOptions,
   ): Result<S, F, AggregateResult<S>>;
-  /** FT.CURSOR READ: Returns the next rows of a cursor. Takes O(N) for N rows. */
+  /** FT.CURSOR READ: Returns the next rows of a cursor. Complexity: O(N) for N rows. */
   ftCursorRead(
     index: Value,
     cursorId: Integer,
     options?: FtCursorReadOptions,
   ): Result<S, F, AggregateResult<S> & { cursor: number }>;
-  /** FT.CURSOR DEL: Deletes a cursor. Takes O(N) for N rows. */
+  /** FT.CURSOR DEL: Deletes a cursor. Complexity: O(N) for N rows. */
   ftCursorDel(index: Value, cursorId: Integer): Result<S, F, 'OK'>;
-  /** FT.TAGVALS: Returns all tags of a field. Takes O(N) for N documents, in steps. */
+  /** FT.TAGVALS: Returns all tags of a field. Complexity: O(N) for N documents, in steps. */
   ftTagvals(index: Value, field: Value): Result<S, F, S[]>;
   /**
-   * FT.SUGADD: Adds a suggestion to a dictionary or changes its score, and returns the number of suggestions. Takes
-   * O(log N) for N suggestions.
+   * FT.SUGADD: Adds a suggestion to a dictionary or changes its score, and returns the number of suggestions.
+   * Complexity: O(log N) for N suggestions.
    */
   ftSugadd(key: Value, string: Value, score: Double, options?: FtSugaddOptions): Result<S, F, number>;
-  /** FT.SUGDEL: Removes a suggestion from a dictionary. Takes O(log N) for N suggestions. */
+  /** FT.SUGDEL: Removes a suggestion from a dictionary. Complexity: O(log N) for N suggestions. */
   ftSugdel(key: Value, string: Value): Result<S, F, number>;
   /**
-   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Takes O(M + log N) for M of N suggestions with
-   * the prefix, in steps.
+   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Complexity: O(M + log N) for M of N suggestions
+   * with the prefix, in steps.
    */
   ftSugget(
     key: Value,
@@ -2421,8 +2531,8 @@ export interface Commands<S, F extends Form> {
     options: FtSuggetOptions & { withpayloads: true },
   ): Result<S, F, { suggestion: S; payload: S | null; score?: number }[]>;
   /**
-   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Takes O(M + log N) for M of N suggestions with
-   * the prefix, in steps.
+   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Complexity: O(M + log N) for M of N suggestions
+   * with the prefix, in steps.
    */
   ftSugget(
     key: Value,
@@ -2430,8 +2540,8 @@ export interface Commands<S, F extends Form> {
     options: FtSuggetOptions & { withpayloads?: false; withscores: true },
   ): Result<S, F, { suggestion: S; score: number }[]>;
   /**
-   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Takes O(M + log N) for M of N suggestions with
-   * the prefix, in steps.
+   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Complexity: O(M + log N) for M of N suggestions
+   * with the prefix, in steps.
    */
   ftSugget(
     key: Value,
@@ -2439,74 +2549,78 @@ export interface Commands<S, F extends Form> {
     options?: FtSuggetOptions & { withpayloads?: false; withscores?: false },
   ): Result<S, F, S[]>;
   /**
-   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Takes O(M + log N) for M of N suggestions with
-   * the prefix, in steps.
+   * FT.SUGGET: Returns the best suggestions that begin with a prefix. Complexity: O(M + log N) for M of N suggestions
+   * with the prefix, in steps.
    */
   ftSugget(
     key: Value,
     prefix: Value,
     options?: FtSuggetOptions,
   ): Result<S, F, { suggestion: S; payload: S | null; score?: number }[] | { suggestion: S; score: number }[] | S[]>;
-  /** FT.SUGLEN: Returns the number of suggestions in a dictionary. Takes O(1). */
+  /** FT.SUGLEN: Returns the number of suggestions in a dictionary. Complexity: O(1). */
   ftSuglen(key: Value): Result<S, F, number>;
   /**
-   * VADD: Adds an element to a vector set, or replaces its vector. Takes O(D + log N) for N elements of D dimensions.
+   * VADD: Adds an element to a vector set, or replaces its vector. Complexity: O(D + log N) for N elements of D
+   * dimensions.
    */
   vadd(key: Value, element: Value, options?: VaddOptions): Result<S, F, boolean>;
-  /** VREM: Removes an element from a vector set. Takes O(log N) for N elements. */
+  /** VREM: Removes an element from a vector set. Complexity: O(log N) for N elements. */
   vrem(key: Value, element: Value): Result<S, F, boolean>;
-  /** VSETATTR: Sets the JSON attributes of an element. An empty text removes them. Takes O(log N) for N elements. */
+  /**
+   * VSETATTR: Sets the JSON attributes of an element. An empty string removes them. Complexity: O(log N) for N
+   * elements.
+   */
   vsetattr(key: Value, element: Value, attributes: object | null): Result<S, F, boolean>;
   /**
-   * VSIM: Returns the elements that are most similar to a vector or to an element. Takes O(D * log N) for N elements of
-   * D dimensions; O(D * N) with TRUTH or a narrow filter.
+   * VSIM: Returns the elements that are most similar to a vector or to an element. Complexity: O(D * log N) for N
+   * elements of D dimensions; O(D * N) with TRUTH or a narrow filter.
    */
   vsim<T = JsonValue>(
     key: Value,
     options: VsimOptions & { withattribs: true },
   ): Result<S, F, { value: S; attributes: NoInfer<T> | null; score?: number }[]>;
   /**
-   * VSIM: Returns the elements that are most similar to a vector or to an element. Takes O(D * log N) for N elements of
-   * D dimensions; O(D * N) with TRUTH or a narrow filter.
+   * VSIM: Returns the elements that are most similar to a vector or to an element. Complexity: O(D * log N) for N
+   * elements of D dimensions; O(D * N) with TRUTH or a narrow filter.
    */
   vsim(key: Value, options: VsimOptions & { withattribs?: false; withscores: true }): Result<S, F, Scored<S>[]>;
   /**
-   * VSIM: Returns the elements that are most similar to a vector or to an element. Takes O(D * log N) for N elements of
-   * D dimensions; O(D * N) with TRUTH or a narrow filter.
+   * VSIM: Returns the elements that are most similar to a vector or to an element. Complexity: O(D * log N) for N
+   * elements of D dimensions; O(D * N) with TRUTH or a narrow filter.
    */
   vsim(key: Value, options?: VsimOptions & { withattribs?: false; withscores?: false }): Result<S, F, S[]>;
   /**
-   * VSIM: Returns the elements that are most similar to a vector or to an element. Takes O(D * log N) for N elements of
-   * D dimensions; O(D * N) with TRUTH or a narrow filter.
+   * VSIM: Returns the elements that are most similar to a vector or to an element. Complexity: O(D * log N) for N
+   * elements of D dimensions; O(D * N) with TRUTH or a narrow filter.
    */
   vsim<T = JsonValue>(
     key: Value,
     options?: VsimOptions,
   ): Result<S, F, { value: S; attributes: NoInfer<T> | null; score?: number }[] | Scored<S>[] | S[]>;
   /**
-   * VLINKS: Returns the neighbours of an element in each layer of the graph. Takes O(M) for M links; O(D * N) for one
-   * of N elements of D dimensions that is not in the graph.
+   * VLINKS: Returns the neighbors of an element in each layer of the HNSW graph. Complexity: O(M) for M links; O(D * N)
+   * for one of N elements of D dimensions that is not in the graph.
    */
   vlinks(key: Value, element: Value, options: VlinksOptions & { withscores: true }): Result<S, F, Scored<S>[][] | null>;
   /**
-   * VLINKS: Returns the neighbours of an element in each layer of the graph. Takes O(M) for M links; O(D * N) for one
-   * of N elements of D dimensions that is not in the graph.
+   * VLINKS: Returns the neighbors of an element in each layer of the HNSW graph. Complexity: O(M) for M links; O(D * N)
+   * for one of N elements of D dimensions that is not in the graph.
    */
   vlinks(key: Value, element: Value, options?: VlinksOptions & { withscores?: false }): Result<S, F, S[][] | null>;
   /**
-   * VLINKS: Returns the neighbours of an element in each layer of the graph. Takes O(M) for M links; O(D * N) for one
-   * of N elements of D dimensions that is not in the graph.
+   * VLINKS: Returns the neighbors of an element in each layer of the HNSW graph. Complexity: O(M) for M links; O(D * N)
+   * for one of N elements of D dimensions that is not in the graph.
    */
   vlinks(key: Value, element: Value, options?: VlinksOptions): Result<S, F, Scored<S>[][] | null | S[][] | null>;
-  /** VCARD: Returns the number of elements in a vector set. Takes O(1). */
+  /** VCARD: Returns the number of elements in a vector set. Complexity: O(1). */
   vcard(key: Value): Result<S, F, number>;
-  /** VDIM: Returns the dimensions of the vectors in a set. Takes O(1). */
+  /** VDIM: Returns the dimensions of the vectors in a set. Complexity: O(1). */
   vdim(key: Value): Result<S, F, number>;
-  /** VINFO: Returns the sizes and options of a vector set. Takes O(1). */
+  /** VINFO: Returns the sizes and options of a vector set. Complexity: O(1). */
   vinfo(key: Value): Result<S, F, Record<string, string | number> | null>;
   /**
-   * VEMB: Returns the vector of an element, as far as its quantization has kept it. Takes O(D + log N) for N elements
-   * of D dimensions.
+   * VEMB: Returns the vector of an element, as precisely as its quantization allows. Complexity: O(D + log N) for N
+   * elements of D dimensions.
    */
   vemb(
     key: Value,
@@ -2514,13 +2628,13 @@ export interface Commands<S, F extends Form> {
     options: VembOptions & { raw: true },
   ): Result<S, F, { quantization: string; raw: Buffer; l2Norm: number; quantizationRange?: number } | null>;
   /**
-   * VEMB: Returns the vector of an element, as far as its quantization has kept it. Takes O(D + log N) for N elements
-   * of D dimensions.
+   * VEMB: Returns the vector of an element, as precisely as its quantization allows. Complexity: O(D + log N) for N
+   * elements of D dimensions.
    */
   vemb(key: Value, element: Value, options?: VembOptions & { raw?: false }): Result<S, F, number[] | null>;
   /**
-   * VEMB: Returns the vector of an element, as far as its quantization has kept it. Takes O(D + log N) for N elements
-   * of D dimensions.
+   * VEMB: Returns the vector of an element, as precisely as its quantization allows. Complexity: O(D + log N) for N
+   * elements of D dimensions.
    */
   vemb(
     key: Value,
@@ -2531,33 +2645,33 @@ export interface Commands<S, F extends Form> {
     F,
     { quantization: string; raw: Buffer; l2Norm: number; quantizationRange?: number } | null | number[] | null
   >;
-  /** VGETATTR: Returns the attributes of an element. Takes O(log N) for N elements. */
+  /** VGETATTR: Returns the attributes of an element. Complexity: O(log N) for N elements. */
   vgetattr<T = JsonValue>(key: Value, element: Value): Result<S, F, NoInfer<T> | null>;
-  /** VISMEMBER: Tells whether a vector set has an element. Takes O(log N) for N elements. */
+  /** VISMEMBER: Determines whether an element belongs to a vector set. Complexity: O(log N) for N elements. */
   vismember(key: Value, element: Value): Result<S, F, boolean>;
   /**
-   * VRANDMEMBER: Returns random elements of a vector set. With a negative count they may repeat. Takes O(M * log N) for
-   * M of N elements.
+   * VRANDMEMBER: Returns random elements of a vector set. With a negative count they may repeat. Complexity: O(M * log
+   * N) for M of N elements.
    */
   vrandmember(key: Value, count: Integer): Result<S, F, S[]>;
   /**
-   * VRANDMEMBER: Returns random elements of a vector set. With a negative count they may repeat. Takes O(M * log N) for
-   * M of N elements.
+   * VRANDMEMBER: Returns random elements of a vector set. With a negative count they may repeat. Complexity: O(M * log
+   * N) for M of N elements.
    */
   vrandmember(key: Value): Result<S, F, S | null>;
   /**
-   * VRANGE: Returns the elements of a vector set whose names are in a range, in their order. Takes O(M * log N) for M
-   * of N elements.
+   * VRANGE: Returns the elements of a vector set whose names are in a range, in lexicographical order. Complexity: O(M
+   * * log N) for M of N elements.
    */
   vrange(key: Value, start: Value, end: Value, count?: Integer): Result<S, F, S[]>;
 }
 
 export interface BlockingCommands<S, F extends Form> {
-  /** BLPOP: Takes the first element of a list; waits until there is one. Takes O(N) for N keys. */
+  /** BLPOP: Pops the first element of a list. Blocks until an element is available. Complexity: O(N) for N keys. */
   blpop(key: List<Value>, timeout: Double): Result<S, F, { key: S; element: S } | null>;
-  /** BRPOP: Takes the last element of a list; waits until there is one. Takes O(N) for N keys. */
+  /** BRPOP: Pops the last element of a list. Blocks until an element is available. Complexity: O(N) for N keys. */
   brpop(key: List<Value>, timeout: Double): Result<S, F, { key: S; element: S } | null>;
-  /** BLMOVE: Moves an element from a list to another one; waits until there is one. Takes O(1). */
+  /** BLMOVE: Moves an element from one list to another. Blocks until an element is available. Complexity: O(1). */
   blmove(
     source: Value,
     destination: Value,
@@ -2566,7 +2680,8 @@ export interface BlockingCommands<S, F extends Form> {
     timeout: Double,
   ): Result<S, F, S | null>;
   /**
-   * BLMOVEM: Moves elements from a list to another one; waits until there are enough. Takes O(N) for N elements moved.
+   * BLMOVEM: Moves elements from one list to another. Blocks until enough elements are available. Complexity: O(N) for
+   * N elements moved.
    */
   blmovem(
     source: Value,
@@ -2577,13 +2692,13 @@ export interface BlockingCommands<S, F extends Form> {
     options?: BlmovemOptions,
   ): Result<S, F, S[] | null>;
   /**
-   * BRPOPLPUSH: Moves an element from a list to another one; waits until there is one. Takes O(1). @deprecated Use
-   * `BLMOVE` with the `RIGHT` and `LEFT` arguments.
+   * BRPOPLPUSH: Moves an element from one list to another. Blocks until an element is available. Complexity: O(1).
+   * @deprecated Use `BLMOVE` with the `RIGHT` and `LEFT` arguments.
    */
   brpoplpush(source: Value, destination: Value, timeout: Double): Result<S, F, S | null>;
   /**
-   * BLMPOP: Takes elements off the first of some lists that is not empty; waits until one is not. Takes O(N+M) for N
-   * keys and M elements taken.
+   * BLMPOP: Pops elements from the first non-empty list. Blocks until an element is available. Complexity: O(N+M) for N
+   * keys and M elements popped.
    */
   blmpop(
     timeout: Double,
@@ -2591,13 +2706,19 @@ export interface BlockingCommands<S, F extends Form> {
     where: 'LEFT' | 'RIGHT',
     options?: BlmpopOptions,
   ): Result<S, F, [key: S, elements: S[]] | null>;
-  /** BZPOPMIN: Takes the member of lowest score; waits until there is one. Takes O(log(N)) for N members. */
+  /**
+   * BZPOPMIN: Pops the member with the lowest score. Blocks until a member is available. Complexity: O(log(N)) for N
+   * members.
+   */
   bzpopmin(key: List<Value>, timeout: Double): Result<S, F, { key: S; value: S; score: number } | null>;
-  /** BZPOPMAX: Takes the member of highest score; waits until there is one. Takes O(log(N)) for N members. */
+  /**
+   * BZPOPMAX: Pops the member with the highest score. Blocks until a member is available. Complexity: O(log(N)) for N
+   * members.
+   */
   bzpopmax(key: List<Value>, timeout: Double): Result<S, F, { key: S; value: S; score: number } | null>;
   /**
-   * BZMPOP: Takes members of lowest or highest score; waits until a set is not empty. Takes O(K)+O(M*log(N)) for K
-   * keys, M members taken and N members of their set.
+   * BZMPOP: Pops the members with the lowest or highest scores. Blocks until a member is available. Complexity:
+   * O(K)+O(M*log(N)) for K keys, M members popped and N members in the sorted set.
    */
   bzmpop(
     timeout: Double,
@@ -2605,9 +2726,12 @@ export interface BlockingCommands<S, F extends Form> {
     where: 'MIN' | 'MAX',
     options?: BzmpopOptions,
   ): Result<S, F, { key: S; members: Scored<S>[] } | null>;
-  /** WAIT: Waits until replicas have what this connection has written. Takes O(1). */
+  /** WAIT: Waits until replicas have acknowledged the writes of this connection. Complexity: O(1). */
   wait(numreplicas: Integer, timeout: Integer): Result<S, F, number>;
-  /** WAITAOF: Waits until what this connection has written is on stable storage, here and at replicas. Takes O(1). */
+  /**
+   * WAITAOF: Waits until the writes of this connection are fsynced to the AOF, locally and on replicas. Complexity:
+   * O(1).
+   */
   waitaof(numlocal: Integer, numreplicas: Integer, timeout: Integer): Result<S, F, [local: number, replicas: number]>;
 }
 

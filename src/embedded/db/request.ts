@@ -4,8 +4,8 @@
  */
 
 import { isUint8Array } from 'node:util/types';
-import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { Args } from '../../resp/args.ts';
 import { writeInteger } from '../../resp/numbers.ts';

@@ -4,11 +4,11 @@
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
+import { isWord } from './argument-encoding.ts';
 import type { AsyncCalls } from './async-calls.ts';
 import { isAnsweredLater, mayBlock, mayWrite, mustWait } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import { type Call, resultOf } from './method-call.ts';
-import { isWord } from './argument-encoding.ts';
 import { type Request, releaseRequest, takeRequest } from './request.ts';
 import type { ActiveTransaction } from './transactions/transaction.ts';
 import { checkCallable } from './typed-methods.ts';

@@ -11,7 +11,7 @@
  * for the connection, so that the same code serves synchronous calls and promises.
  *
  * Invariant 1: sequence number 1 is used only to create a session. A request whose session record has been lost is
- * therefore rejected rather than executed again.
+ *              therefore rejected rather than executed again.
  */
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
 import { randomHex } from '../../env/random.ts';
@@ -20,8 +20,8 @@ import type { ServerLink } from '../attach/server-link.ts';
 import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
 import { Request } from '../db/request.ts';
 import { replyError, serverClosed, skeinError } from '../errors.ts';
-import { EXEC, MULTI, type Outgoing } from './outgoing.ts';
 import { IpcConnection, type IpcConnectionListener } from './ipc-connection.ts';
+import { EXEC, MULTI, type Outgoing } from './outgoing.ts';
 
 export type Steps<Result> = Generator<void, Result, void>;
 
@@ -191,7 +191,10 @@ export class ExactlyOnceSender {
       else if (mayBegin && !this.hasSession) mayBegin = yield* this.beginSession();
       else return;
     }
-    throw skeinError('SKEIN_CONNECTION_CLOSED', 'Cannot stay connected to the directory owner. The call may have been executed');
+    throw skeinError(
+      'SKEIN_CONNECTION_CLOSED',
+      'Cannot stay connected to the directory owner. The call may have been executed',
+    );
   }
 
   private *open(): Steps<void> {
@@ -200,7 +203,8 @@ export class ExactlyOnceSender {
     if (this.watch === 'held') this.watch = 'lost';
     const [greeting] = (yield* this.exchange(CONNECT, 1)) ?? [];
     if (greeting === undefined) return;
-    if (isFailure(greeting) && this.mayHaveRun) throw unknownOutcome('The call may have been executed', errorText(greeting));
+    if (isFailure(greeting) && this.mayHaveRun)
+      throw unknownOutcome('The call may have been executed', errorText(greeting));
     this.ownerId = replyValue(greeting, 0, false) as string;
     this.listener.onGreeting(this.ownerId);
   }

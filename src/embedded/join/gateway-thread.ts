@@ -10,7 +10,7 @@ import { type ChannelListener, Channels } from '../attach/channels.ts';
 import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
 import { relayChannel } from './channel-socket.ts';
 import { nextMessage, type ToOwner } from './ipc-messages.ts';
-import { IpcPath, gatewayLocation, type JournalLocation } from './ipc-path.ts';
+import { gatewayLocation, IpcPath, type JournalLocation } from './ipc-path.ts';
 
 /** The `workerData` of the gateway thread. */
 export interface GatewayData {

@@ -21,6 +21,7 @@ import { SIZE_SETTINGS, type SizeLimits } from '../db/request-size.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { configSetOf } from './config-set.ts';
+import { Gateway } from './gateway.ts';
 import {
   GOAWAY,
   nextMessage,
@@ -31,8 +32,7 @@ import {
   type ToOwner,
   type Welcome,
 } from './ipc-messages.ts';
-import { IpcPath, gatewayLocation, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
-import { Gateway } from './gateway.ts';
+import { gatewayLocation, IpcPath, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
 import { SharedSettings } from './shared-settings.ts';
 
 /** The client name of joined processes in CLIENT LIST. */
@@ -100,7 +100,8 @@ export class IpcServer {
    * process.
    */
   removeSockets(): void {
-    if (this.path?.isOwn === true) for (const location of [gatewayLocation(this.location), this.location]) removeIpcFile(location);
+    if (this.path?.isOwn === true)
+      for (const location of [gatewayLocation(this.location), this.location]) removeIpcFile(location);
   }
 
   /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */

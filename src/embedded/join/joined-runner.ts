@@ -83,7 +83,10 @@ export class JoinedRunner implements CommandRunner {
       if (this.own !== null) return this.own.transaction(timeoutMs, body);
       if (this.transactions.run(timeoutMs, body)) return;
     }
-    throw skeinError('SKEIN_CONNECTION_CLOSED', 'Transaction not started: cannot stay connected to the directory owner');
+    throw skeinError(
+      'SKEIN_CONNECTION_CLOSED',
+      'Transaction not started: cannot stay connected to the directory owner',
+    );
   }
 
   /**

@@ -15,7 +15,7 @@ import { STACK_MB } from '../thread-server.ts';
 import { connectToOwner, THIS_THREAD } from './ipc-messages.ts';
 import type { JournalLocation } from './ipc-path.ts';
 import { JoinedRunner } from './joined-runner.ts';
-import { type FromLink, type LinkData, Heartbeat } from './link-data.ts';
+import { type FromLink, Heartbeat, type LinkData } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
@@ -82,7 +82,12 @@ class JoinedServer implements SkeinServer {
   /** The error with which `closed` rejects when the link thread exits, or null after an orderly close. */
   private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The link thread to the directory owner exited');
 
-  constructor(location: JournalLocation, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
+  constructor(
+    location: JournalLocation,
+    settings: ExplicitSettings,
+    { log, port, ownerTimeout }: ServerOptions,
+    thread: string,
+  ) {
     const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
     const heartbeat = new Heartbeat(timeoutMs);
     const memory = { control: createControl(), slot: createSlot(0) };
@@ -133,7 +138,9 @@ class JoinedServer implements SkeinServer {
     if (message.kind === 'log') log?.(message.line);
     else if (message.kind === 'warning') warnOfOption(message.text);
     else if (message.kind === 'refused')
-      process.emitWarning(`Calls will fail until the new owner exits. ${message.text}`, { code: 'SKEIN_OWNER_TIMEOUT' });
+      process.emitWarning(`Calls will fail until the new owner exits. ${message.text}`, {
+        code: 'SKEIN_OWNER_TIMEOUT',
+      });
     else if (message.kind === 'joined') {
       this.joined = message;
       this.runner.limits = message.welcome.limits;

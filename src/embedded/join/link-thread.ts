@@ -25,16 +25,16 @@ import { errorToSend, skeinError } from '../errors.ts';
 import { exitThread, reportExit } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
 import {
-  type Endpoint,
   connectToOwner,
+  type Endpoint,
   type FromOwner,
   nextMessage,
   PROTOCOL,
   sendMessage,
   type Welcome,
 } from './ipc-messages.ts';
-import { IpcPath, gatewayLocation, lockOwnership, proofPath } from './ipc-path.ts';
-import { type FromLink, type LinkData, Heartbeat, TICK_MS, type ToLink } from './link-data.ts';
+import { gatewayLocation, IpcPath, lockOwnership, proofPath } from './ipc-path.ts';
+import { type FromLink, Heartbeat, type LinkData, TICK_MS, type ToLink } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 /** The delay between attempts to join. Every JOINS_PER_LOCK attempts, the thread also tries to acquire the lock. */
@@ -167,7 +167,8 @@ export class LinkThread {
     const { startInThisThread } = await import('../embedded-server.ts');
     const { location, wantsLog } = this.data;
     const log = wantsLog ? (line: string) => this.notifyProgram({ kind: 'log', line }) : undefined;
-    const start = () => startInThisThread({ dir: location.dir, port: false, log }, { location, inherited: this.settings });
+    const start = () =>
+      startInThisThread({ dir: location.dir, port: false, log }, { location, inherited: this.settings });
     let starting = start();
     for (const ms of START_PAUSES_MS) starting = starting.catch(() => pause(ms).then(start));
     return starting;
@@ -216,7 +217,8 @@ export class LinkThread {
       if (message === null || message.kind === 'refusal') return message;
       this.heartbeat.recordActivity();
       if (message.kind === 'welcome') this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
-      else if (message.kind === 'warning') this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${message.text}` });
+      else if (message.kind === 'warning')
+        this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${message.text}` });
     }
   }
 

@@ -12,7 +12,7 @@ import { type FileLock, fileIdentity } from '../../env/file-lock.ts';
 import type { Db } from '../db/db-api.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from '../program-api.ts';
-import { lockOwnership, type JournalLocation } from './ipc-path.ts';
+import { type JournalLocation, lockOwnership } from './ipc-path.ts';
 import { joinOwner, proposeSettings, warnOfOption } from './joined-server.ts';
 import { explicitSettings } from './shared-settings.ts';
 

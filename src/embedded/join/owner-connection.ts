@@ -140,12 +140,7 @@ export class OwnerConnection implements PooledConnection {
     this.receiver?.pushes.onClosed(error as Error);
   }
 
-  private send(
-    request: Outgoing,
-    wantsBuffers: boolean,
-    isBatchable: boolean,
-    signal?: AbortSignal,
-  ): Promise<unknown> {
+  private send(request: Outgoing, wantsBuffers: boolean, isBatchable: boolean, signal?: AbortSignal): Promise<unknown> {
     if (this.isClosed) return Promise.reject(this.deps.link.closedError());
     return abortable(
       signal,
@@ -197,7 +192,11 @@ export class OwnerConnection implements PooledConnection {
     const calls = [first];
     for (let bytes = first.request.bytes.length; calls.length < MAX_BATCH_CALLS; calls.push(queue.shift()!)) {
       const next = queue.peekFront();
-      if (next === undefined || !canBatchTogether(first, next) || (bytes += next.request.bytes.length) > MAX_BATCH_BYTES)
+      if (
+        next === undefined ||
+        !canBatchTogether(first, next) ||
+        (bytes += next.request.bytes.length) > MAX_BATCH_BYTES
+      )
         break;
     }
     return { calls, steps: calls.length === 1 ? this.runOne(first) : this.runBatched(calls), startTick };

@@ -73,7 +73,8 @@ export class SharedSettings {
     // password is in effect.
     const critical = changes.filter(([name, value]) => this.isCritical(name, value));
     const reason = await this.apply(critical, configSet);
-    if (reason !== null) return { refusal: `${notApplied(critical, reason)}. Stop all processes that use the directory to change it` };
+    if (reason !== null)
+      return { refusal: `${notApplied(critical, reason)}. Stop all processes that use the directory to change it` };
     const others = changes.filter((change) => !critical.includes(change));
     const warnings: string[] = [];
     // Try the remaining settings in one CONFIG SET first, because settings such as maxmemory and maxmemory-policy
@@ -89,7 +90,8 @@ export class SharedSettings {
     // Pass on only values that have been in effect. An untested value, such as a different number of shards, could make
     // the next owner's startup fail.
     for (const [name, value] of wanted)
-      if (isRejoin || (immutableReason(name) === null && this.configured.get(name) === value)) this.named.set(name, value);
+      if (isRejoin || (immutableReason(name) === null && this.configured.get(name) === value))
+        this.named.set(name, value);
     return { warnings };
   }
 

@@ -290,6 +290,10 @@ function historyChanged(): CodedError {
  */
 function afterWrite(cause: CodedError, result: unknown): CodedError {
   const code = cause.code === 'SKEIN_HISTORY_CHANGED' ? cause.code : 'SKEIN_REPLICA_BEHIND';
-  const error = skeinError(code, `The master executed the write, but this replica has not applied it: ${cause.message}`, { cause });
+  const error = skeinError(
+    code,
+    `The master executed the write, but this replica has not applied it: ${cause.message}`,
+    { cause },
+  );
   return Object.assign(error, { result });
 }

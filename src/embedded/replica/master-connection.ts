@@ -2,7 +2,7 @@
  * A client connection to the master, using the replica's credentials and TLS settings.
  *
  * Invariant: no application request is sent until authentication and SELECT have succeeded, and the server has reported
- * that it is a master.
+ *            that it is a master.
  */
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -49,7 +49,8 @@ export async function connectToMaster(access: MasterAccess, first: string, db: n
     const isUnrelatedServer = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
     if (position.follows === null && !isUnrelatedServer) return connection;
     connection.close();
-    if (isUnrelatedServer) throw notMaster(`the server at its master's address ${address.replace(' ', ':')} has other data`);
+    if (isUnrelatedServer)
+      throw notMaster(`the server at its master's address ${address.replace(' ', ':')} has other data`);
     address = position.follows!;
     followedId = position.id;
   }

@@ -7,10 +7,10 @@
  *   log       a record for each change:  set: name, BODY | deleted: name | history: the pattern of a history rule
  *
  * Invariant 1: `announce` runs after each change, before the command that made the change replies. Each thread then
- * calls `sync` before its next command.
+ *              calls `sync` before its next command.
  * Invariant 2: a thread has a single object for a user as long as that object is referenced. The object is updated on
- * each change, and loses all permissions when the user is deleted. A session that references its user therefore always
- * sees the current permissions.
+ *              each change, and loses all permissions when the user is deleted. A session that references its user
+ *              therefore always sees the current permissions.
  * Invariant 3: records are read only under the lock of the log, because another thread may rewrite the log.
  */
 

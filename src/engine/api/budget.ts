@@ -8,8 +8,9 @@
  *   reply    the space remaining under the client's output buffer limit
  *   shards   maxmemory, the memory rules, and the container's memory limit
  */
-import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
+import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FIRST_RULE } from '../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';

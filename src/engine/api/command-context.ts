@@ -8,7 +8,7 @@
  *
  * Invariant 1: while a handler runs, this thread holds the latches of all shards in `held`.
  * Invariant 2: the records of an operation become visible together, after all of them are written
- * (rule "closed records").
+ *              (rule "closed records").
  */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';

@@ -10,7 +10,7 @@
  *
  * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
  * Invariant 2: `active` is false between commands. If a command is parked, its private blocks are stored with it
- * (`detachPrivates`, `attachPrivates`).
+ *              (`detachPrivates`, `attachPrivates`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Args } from '../../resp/args.ts';

@@ -53,11 +53,11 @@ import {
   type GateFacts,
   isPaused,
   refuseByFlags,
-  validateRequest,
   refuseByState,
   refuseToStreamReader,
   refuseToSubscriber,
   skipsValidation,
+  validateRequest,
   withoutRoleBits,
 } from './gate.ts';
 import type { Evictor } from './memory/evictor.ts';
@@ -448,7 +448,13 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(session: Session, command: Command, args: Args, bits: number, waitsForPlacement: boolean): DispatchResult {
+  private exec(
+    session: Session,
+    command: Command,
+    args: Args,
+    bits: number,
+    waitsForPlacement: boolean,
+  ): DispatchResult {
     const start = this.reply.pos;
     const began = this.calls.beginCall(session, command, args);
     if (waitsForPlacement) return this.parkForPlacement(session, command, args);

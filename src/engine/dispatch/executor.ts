@@ -368,7 +368,8 @@ export class Executor {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
-    if (frame >= MIN_REFUSED_BYTES && deniable && this.isLargerThanMemoryLimit(command, args, frame)) return this.refuse(NEVER_FITS);
+    if (frame >= MIN_REFUSED_BYTES && deniable && this.isLargerThanMemoryLimit(command, args, frame))
+      return this.refuse(NEVER_FITS);
     const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;

@@ -12,7 +12,7 @@ import type { Args } from '../../resp/args.ts';
 import { BUSY_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import { busyError, ERR } from '../api/errors.ts';
-import { isHttpRequest, closeAsAttack } from '../api/session/http-request.ts';
+import { closeAsAttack, isHttpRequest } from '../api/session/http-request.ts';
 import { protectedRefusal } from '../api/session/local-client.ts';
 import { mayRun } from '../api/session/permission.ts';
 import type { Placement } from '../api/session/placement.ts';

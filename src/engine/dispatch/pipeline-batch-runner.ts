@@ -137,7 +137,9 @@ export class PipelineBatchRunner {
     const { executor, ctx, reply } = this;
     if (isShared) return executor.sharedReads.begin(args, reply, db, noTouch);
     ctx.begin(args, reply, db, executor.enterShards(), noTouch);
-    return !executor.isAhead && !executor.hasSettlingOrKeyLocks && (ctx.heldCount === 1 || (ctx.listening & WAITERS) === 0);
+    return (
+      !executor.isAhead && !executor.hasSettlingOrKeyLocks && (ctx.heldCount === 1 || (ctx.listening & WAITERS) === 0)
+    );
   }
 
   /**

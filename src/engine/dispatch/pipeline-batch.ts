@@ -18,9 +18,9 @@ import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
+import type { BatchWidth } from './batch-width.ts';
 import { admitsToBatch, fitsBatch, type GateFacts, sessionAllowsBatch } from './gate.ts';
 import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
-import type { BatchWidth } from './batch-width.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */

@@ -12,18 +12,19 @@
  * for no journal, ALL_SHARDS for several. EVENT defines `number`, `extra`, a and b for each kind.
  *
  * Invariant 1: `head` and the ring are accessed only under the lock. The lock is acquired after all latches and is held
- * only to copy bytes.
+ *              only to copy bytes.
  * Invariant 2: writers never wait for readers. A reader that is more than the ring size behind has lost records: read()
- * reports that and continues at the head.
+ *              reports that and continues at the head.
  * Invariant 3: `version` counts records and is incremented after their bytes are written. A reader that sees no new
- * version may sleep, because each writer wakes the listening workers afterwards (`wakeListeners`).
+ *              version may sleep, because each writer wakes the listening workers afterwards (`wakeListeners`).
  * Invariant 4: the ring's memory is committed on demand during the first lap. If that fails, the record is lost: the
- * head jumps to the start of the ring, more than the ring size ahead of all readers.
+ *              head jumps to the start of the ring, more than the ring size ahead of all readers.
  */
+
+import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
-import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 
 /**
  * A reader's memory need as a multiple of the record size: one copy from the log, plus an encoding buffer of up to
@@ -271,7 +272,8 @@ export class EventLog {
   ): number {
     const aBytes = aEnd - aStart;
     const bBytes = bEnd - bStart;
-    if (aBytes + bBytes > this.maxBytes) throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes is too large`);
+    if (aBytes + bBytes > this.maxBytes)
+      throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes is too large`);
     const header = this.headerView;
     const bytes = (RECORD_HEADER_BYTES + aBytes + bBytes + 7) & ~7;
     header.setUint32(0, bytes, true);

@@ -3,9 +3,9 @@
  * log to connections.
  *
  * Invariant 1: pushes are sent through the connection's outbox, after the replies that precede them
- * (rule "durable before visible").
+ *              (rule "durable before visible").
  * Invariant 2: a connection that may have missed a record is either closed or notified to flush its cache. A subscriber
- * that stays connected has therefore received everything.
+ *              that stays connected has therefore received everything.
  */
 
 import { runAllSteps } from '../../../native-free-shm/sync/deferred-cleanup.ts';

@@ -11,19 +11,20 @@
  *             count per worker, name
  *
  * Invariant 1: the tables and the arena are accessed only under the lock. The lock is acquired after all latches and
- * before the log's lock.
+ *              before the log's lock.
  * Invariant 2: a message is appended to the log in the same critical section that counts its receivers, and a
- * subscription reads its start position (the log's head) in the critical section that adds it. Exactly the counted
- * connections therefore receive the message, unless they unsubscribe first.
+ *              subscription reads its start position (the log's head) in the critical section that adds it. Exactly the
+ *              counted connections therefore receive the message, unless they unsubscribe first.
  * Invariant 3: each entry stores the position of the last record appended for it, so a worker that has lost records can
- * determine which subscriptions were affected.
+ *              determine which subscriptions were affected.
  * Invariant 4: no records are appended for an *overrun* name until it gets a new subscriber. EVENT.overrun closes the
- * existing subscribers.
+ *              existing subscribers.
  */
+
+import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
-import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';

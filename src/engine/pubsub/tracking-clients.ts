@@ -3,11 +3,11 @@
  * sends invalidations.
  *
  * Invariant 1: a key is recorded here for a client before the command that reads the key runs. Any invalidation that
- * follows the key's registration in the shared table therefore finds the client here.
+ *              follows the key's registration in the shared table therefore finds the client here.
  * Invariant 2: the connection queues an invalidation after the reply to the corresponding read, so a client never
- * caches a stale value permanently.
+ *              caches a stale value permanently.
  * Invariant 3: if a key cannot be recorded for lack of memory, an EVENT.trackingFull follows, which flushes the caches
- * of all clients that have read keys.
+ *              of all clients that have read keys.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -354,7 +354,14 @@ export class TrackingClients {
    * Sends an invalidation to a client, or to its redirect target. bytes[start, end) is a RESP array of keys, or empty
    * to invalidate all keys.
    */
-  private sendInvalidation(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
+  private sendInvalidation(
+    listener: Listener,
+    state: Tracking,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    shard: number,
+  ): void {
     if (state.redirect === 0) return this.sendTo(listener, false, bytes, start, end, shard);
     const target = this.byId(state.redirect);
     if (target !== null) return this.sendTo(target, true, bytes, start, end, shard);

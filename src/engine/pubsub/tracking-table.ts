@@ -11,11 +11,12 @@
  *
  * Invariant 1: a shard's table is accessed only under that shard's latch. Its count may be read without the latch.
  * Invariant 2: a key is registered within the same latch acquisition that reads it, and invalidated within the same
- * latch acquisition that changes it. So either the client reads the new value, or the change finds the key in the
- * table.
+ *              latch acquisition that changes it. So either the client reads the new value, or the change finds the key
+ *              in the table.
  */
-import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+
 import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 
 const SLOT_WORDS = 3;
 const LINE_WORDS = 16;

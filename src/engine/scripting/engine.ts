@@ -4,7 +4,7 @@
  *
  * Invariant 1: an engine stores no server data. A script changes data only through `ScriptHost.call`.
  * Invariant 2: after `call` has returned false, the running script makes no further `call`, even if it catches the
- * error.
+ *              error.
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -3,9 +3,9 @@
  * code itself.
  *
  * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged and reported by FCALL, and the
- * load is retried.
+ *              load is retried.
  * Invariant 2: Redis's load timeout applies only to a client's FUNCTION LOAD or RESTORE. A library that was accepted
- * once must also load on a busy machine.
+ *              once must also load on a busy machine.
  * Invariant 3: no library is loaded while a script runs, because the engine is not reentrant.
  */
 import type { Args } from '../../resp/args.ts';

@@ -1,6 +1,6 @@
 /** Converts a script's return value to the client's reply, following Redis's conversion rules. */
 
-import { allocate, run, spend, disableClockChecks } from '../../lua/runtime/limits.ts';
+import { allocate, disableClockChecks, run, spend } from '../../lua/runtime/limits.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
 import type { LuaValue } from '../../lua/runtime/lua-values.ts';
 import { untilNul } from '../../lua/runtime/number-texts.ts';

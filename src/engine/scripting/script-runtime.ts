@@ -156,7 +156,8 @@ export class ScriptRuntime {
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);
     const name = typeof named === 'string' ? scriptSha(code) : named.name;
-    if (!this.store.putLibrary(name, code)) throw new Error(`Not enough memory to store the function library '${name}'`);
+    if (!this.store.putLibrary(name, code))
+      throw new Error(`Not enough memory to store the function library '${name}'`);
   }
 
   /** Stores a library or definition in the format of ScriptStore.globalPayloads. Throws if the store is full. */

@@ -12,7 +12,7 @@
  *             native-free-shm/sync/shared-record-log.ts
  *
  * Invariant 1: a library is available in all threads by the time the client receives the reply to FUNCTION LOAD,
- * because a thread calls `sync` before it reports that a function does not exist.
+ *              because a thread calls `sync` before it reports that a function does not exist.
  */
 
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';

@@ -18,18 +18,19 @@
  *
  * The connection's worker writes the record. All threads read it.
  * Invariant 1: the state, id and strings are protected by a seqlock: they change only while the sequence is odd, and
- * readers retry if it was odd or has changed.
+ *              readers retry if it was odd or has changed.
  * Invariant 2: the kill word contains the client's id, so it cannot close a later connection that reuses the record. It
- * is stored before the worker's flag in `head`, and the worker clears that flag before it checks all records, so no
- * request is missed. When a connection moves, its new worker checks the kill word after `takeOver`.
+ *              is stored before the worker's flag in `head`, and the worker clears that flag before it checks all
+ *              records, so no request is missed. When a connection moves, its new worker checks the kill word after
+ *              `takeOver`.
  * Invariant 3: WATCH stores a new even ticket in the watch word. A thread that changes a watched key makes the ticket
- * odd by compare-and-swap, under the latch of the key's shard (src/storage/shard/interest-table.ts).
+ *              odd by compare-and-swap, under the latch of the key's shard (src/storage/shard/interest-table.ts).
  * Invariant 4: a blocked client has an even ticket in its claim word. Any event that ends the wait (a new element, a
- * timeout, CLIENT UNBLOCK, a disconnect) first makes the ticket odd by compare-and-swap, so only one event wins
- * (rule "serve before release").
+ *              timeout, CLIENT UNBLOCK, a disconnect) first makes the ticket odd by compare-and-swap, so only one event
+ *              wins (rule "serve before release").
  * Invariant 5: a record never reuses a ticket, not even for a different connection.
  * Invariant 6: the other numbers are written with single stores, so a reader may see values from different points in
- * time.
+ *              time.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';

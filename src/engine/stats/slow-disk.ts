@@ -6,7 +6,10 @@ import type { LatencyEvent } from './latency-events.ts';
 /** For each cause of a disk wait: its LATENCY event (null if no client waits), and an explanation for the operator. */
 export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | null; text: string }> = {
   write: { event: 'aof-write', text: 'Clients wait for writes to the AOF.' },
-  backlog: { event: 'aof-write', text: 'Writes wait because too much buffered data has not been written to the AOF yet.' },
+  backlog: {
+    event: 'aof-write',
+    text: 'Writes wait because too much buffered data has not been written to the AOF yet.',
+  },
   fsync: {
     event: null,
     // The first sentence is identical to Redis's, because log monitors search for it.

@@ -8,7 +8,7 @@
  *   page        PAGE_BYTES of the bit array; the last page may be shorter
  *
  * Invariant: the layers are exactly those that `extentFor` returns for the shape and item count. Shape, item count and
- * bits are therefore the complete state.
+ *            bits are therefore the complete state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';

@@ -5,8 +5,8 @@
  *   other nodes ──► BusMessages.deliver ──► the event log of the workers
  */
 
-import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import {
   createEventLog,
   EVENT,

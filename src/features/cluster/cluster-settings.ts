@@ -24,7 +24,13 @@ export const CLUSTER_SETTINGS = [
     atStart: true,
     mayBeEmpty: true,
   }),
-  integer('cluster-node-timeout', 15000, 0, LONG_MAX, 'Milliseconds without a response after which a node is considered failing.'),
+  integer(
+    'cluster-node-timeout',
+    15000,
+    0,
+    LONG_MAX,
+    'Milliseconds without a response after which a node is considered failing.',
+  ),
   integer('cluster-port', 0, 0, 65535, 'Port of the cluster bus. 0 = port + 10000.', { atStart: true }),
   integer(
     'cluster-replica-validity-factor',
@@ -55,9 +61,16 @@ export const CLUSTER_SETTINGS = [
     LONG_MAX,
     'Number of finished migrations that CLUSTER GETSLOTMIGRATIONS lists.',
   ),
-  size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Maximum send buffer size of a cluster bus link. 0 = no limit.', {
-    unsigned: true,
-  }),
+  size(
+    'cluster-link-sendbuf-limit',
+    '0',
+    0,
+    ULONG_MAX,
+    'Maximum send buffer size of a cluster bus link. 0 = no limit.',
+    {
+      unsigned: true,
+    },
+  ),
   text('cluster-announce-human-nodename', '', 'Name of the node in logs.', { check: checkNodeName }),
   choice(
     'cluster-preferred-endpoint-type',

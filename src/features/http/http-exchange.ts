@@ -1,6 +1,6 @@
 /** One HTTP request and its response, as passed to the route handlers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { tryAllocate, joinBuffers } from '../../../native-free-shm/available-memory.ts';
+import { joinBuffers, tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isError } from '../../env/thrown.ts';
 import { readCredentials, readToken } from './credentials.ts';

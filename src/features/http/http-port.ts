@@ -11,7 +11,7 @@ import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts'
 import { mayRun } from '../../engine/api/session/permission.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { Args } from '../../resp/args.ts';
-import { checkOrigin, checkCsrfProtection } from './browser-guard.ts';
+import { checkCsrfProtection, checkOrigin } from './browser-guard.ts';
 import type { DashboardStats, HttpWorker } from './command-connection.ts';
 import { DashboardLoad } from './dashboard-load.ts';
 import { HttpClient } from './http-client.ts';

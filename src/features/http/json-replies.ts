@@ -5,7 +5,7 @@
  *   several    [{"result":"OK"},{"error":"ERR …"}]    for each command, or for each element of the reply to EXEC
  *
  * Invariant: between two output chunks, the parser state consists only of numbers. The input may therefore arrive in
- * several byte ranges, each containing whole replies.
+ *            several byte ranges, each containing whole replies.
  */
 const PLUS = 43;
 const MINUS = 45;

@@ -8,7 +8,7 @@
  *   POST /multi-exec  [["GET","a"],…]     several, as a transaction
  */
 import type { CommandArgument, CommandWords } from './command-frames.ts';
-import { validateCommand, checkAvailableOverHttp, parseJson, readBatch } from './command-words.ts';
+import { checkAvailableOverHttp, parseJson, readBatch, validateCommand } from './command-words.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { JsonReplies } from './json-replies.ts';
 import { jsonFitsHeap } from './json-size.ts';

@@ -3,8 +3,8 @@
  * the JSON text as a single string. Redis 8.8's format, in which that string is CBOR, is read but never written.
  */
 
-import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import { moduleReaders, throwUnsupportedModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
 import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
@@ -76,7 +76,8 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Generator<void, void> {
-  if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document does not start with a string value');
+  if (from.length() !== MODULE_PART.string)
+    throw new DamagedRdbError('a JSON document does not start with a string value');
   let text: Text;
   try {
     yield* from.stringInParts((bytes) => {

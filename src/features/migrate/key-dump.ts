@@ -3,9 +3,9 @@
  * versions), because MIGRATE's key lock blocks clients but not expiry, eviction or a load.
  */
 
+import { requireMemoryToGrow } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
-import { requireMemoryToGrow } from '../../../native-free-shm/available-memory.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';

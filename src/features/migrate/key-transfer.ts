@@ -7,7 +7,7 @@ import { dumpDialect } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
-import { type RespLink, RespLinkError, type CommandArguments } from '../../server/net/outgoing/resp-link.ts';
+import { type CommandArguments, type RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';

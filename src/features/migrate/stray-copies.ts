@@ -45,9 +45,11 @@ async function removeEach(link: RespLink, keys: readonly Buffer[], isMigrating: 
     if (watched !== '+OK') return watched.slice(1);
     // If the target serves the key without ASKING, it already owns the slot, even if this node has not learned that
     // yet.
-    if (!(await link.call('EXISTS', key)).startsWith('-MOVED') || !isMigrating()) return 'the slot is no longer being migrated';
+    if (!(await link.call('EXISTS', key)).startsWith('-MOVED') || !isMigrating())
+      return 'the slot is no longer being migrated';
     const lines = await link.pipeline([['ASKING'], ['MULTI'], ['DEL', key], ['EXEC']]);
-    if (!lines[3].startsWith(':')) return lines.find((line) => line.startsWith('-'))?.slice(1) ?? 'a key was modified on the target';
+    if (!lines[3].startsWith(':'))
+      return lines.find((line) => line.startsWith('-'))?.slice(1) ?? 'a key was modified on the target';
   }
   return null;
 }

@@ -7,8 +7,8 @@
  *           committed │ in log entries     │ for the next cut  │
  *
  * Invariant 1: a log entry ends at a consistent cut: the heads of all shards at one point in time, between
- * transactions. So each operation in the log is preceded by all operations whose effects it may have seen
- * (rule "a log entry is a moment").
+ *              transactions. So each operation in the log is preceded by all operations whose effects it may have seen
+ *              (rule "a log entry is a moment").
  */
 
 import Denque from 'denque';

@@ -1,5 +1,5 @@
 /** Decides when a follower may serve a read. A consistency token lists a commit index for each region: `0:17,1:4`. */
-import { MODE, type SharedRaftState, READ_MODE, type SharedRegionState, STATUS } from './raft-memory.ts';
+import { MODE, READ_MODE, type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
 /** The read consistency that a connection has chosen. RaftClient documents the fields. */

@@ -3,14 +3,14 @@
  * peers, and how it evaluates their answers. The *founder* is the node that creates the group.
  *
  * Invariant 1: only the first peer founds a group, and only after the same peers have reported in two consecutive
- * rounds that they belong to no group.
+ *              rounds that they belong to no group.
  *
  * Invariant 2: all peers are voters from the first log entry on, with ids that they have persisted. So no write depends
- * on a single disk.
+ *              on a single disk.
  *
  * Invariant 3: a node that has answered the second round discards any information about a group that it received
- * before, because that group's disks are gone. All invariants assume that each entry of `raft-peers` resolves to one
- * server at a time.
+ *              before, because that group's disks are gone. All invariants assume that each entry of `raft-peers`
+ *              resolves to one server at a time.
  */
 import { isVoter } from './core/members.ts';
 import type { Member, Members, NodeAddress, NodeId } from './core/raft-types.ts';
@@ -58,7 +58,10 @@ export type FirstStep =
   | { kind: 'join'; group: GroupConfig; leader: Member; address: NodeAddress };
 
 const wait = (reason: string): FirstStep => ({ kind: 'wait', reason });
-const OTHER_GROUP_ANSWER: PeerAnswer = { kind: 'silent', reason: 'it is a member of another group (its raft-peers shares no entry with this list)' };
+const OTHER_GROUP_ANSWER: PeerAnswer = {
+  kind: 'silent',
+  reason: 'it is a member of another group (its raft-peers shares no entry with this list)',
+};
 
 /**
  * The bootstrap state machine of one node. In each round, the caller sends the question returned by `beginRound` to all
@@ -145,8 +148,10 @@ export class Founding {
       return wait(`no peer answers as a member, and creating a new group requires all peers (${silent.join('; ')})`);
     if (this.entry < 0) return wait('no entry of raft-peers resolves to this server');
     for (const [i, peer] of (answers as WaitingPeer[]).entries()) {
-      if (peer.peers.join() !== peers.join()) return wait(`${peers[i]} has a different raft-peers setting: ${peer.peers}`);
-      if (nodes.some(({ id }) => id === peer.node)) return wait(`${peers[i]} resolves to the same server as another entry of raft-peers`);
+      if (peer.peers.join() !== peers.join())
+        return wait(`${peers[i]} has a different raft-peers setting: ${peer.peers}`);
+      if (nodes.some(({ id }) => id === peer.node))
+        return wait(`${peers[i]} resolves to the same server as another entry of raft-peers`);
       if (peer.address === null) return wait(`${peers[i]} has not found itself in raft-peers yet`);
       if (peer.hasData && i > 0) return wait(`${peers[i]} has data, which only the first peer may have`);
       nodes.push({ id: peer.node, ...peer.address, isVoter: true });

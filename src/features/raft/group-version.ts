@@ -4,10 +4,10 @@
  * lists the versions.
  *
  * Invariant 1: the leader of region 0 raises the version only while every member, including learners, has announced
- * that version on an open link. A new group starts with the version of its founder.
+ *              that version on an open link. A new group starts with the version of its founder.
  *
  * Invariant 2: like a membership change, a new version takes effect as soon as it is appended to the log. From then on
- * the node rejects connections from older releases.
+ *              the node rejects connections from older releases.
  */
 import type { Members } from './core/raft-types.ts';
 

@@ -4,7 +4,7 @@
  * (dissertation, sections 4.2.3 and 6.4.1).
  *
  * Invariant: the persisted promise is at least as long as every promise that may still be in effect, so a restarted
- * node can honor all of them.
+ *            node can honor all of them.
  */
 import type { Timing } from './core/raft-types.ts';
 

@@ -24,7 +24,12 @@ export type RegionReadiness = 'no-group' | 'removed' | 'no-leader' | 'learner' |
  * Returns the readiness of the node `id` in a region. `uptimeMs` is the current time; data staler than `maxAgeMs`
  * counts as `behind`.
  */
-export function readinessIn(region: SharedRegionState, id: NodeId, uptimeMs: number, maxAgeMs: number): RegionReadiness {
+export function readinessIn(
+  region: SharedRegionState,
+  id: NodeId,
+  uptimeMs: number,
+  maxAgeMs: number,
+): RegionReadiness {
   const members = region.description.read()?.members;
   // A region just created by a split has no members until its leader has sent the log.
   if (members === undefined || members.nodes.length === 0) return region.number === 0 ? 'no-group' : 'behind';
@@ -62,7 +67,11 @@ export const RAFT_HEALTH: readonly HealthCheck[] = [
     text: 'The disk of the Raft log hangs: a write has not completed within ten election timeouts.',
     holds: (source) => hasDisk(source, 'hanging'),
   },
-  { reason: 'raft-no-group', text: 'This server has not founded or joined its group yet.', holds: hasReadiness('no-group') },
+  {
+    reason: 'raft-no-group',
+    text: 'This server has not founded or joined its group yet.',
+    holds: hasReadiness('no-group'),
+  },
   { reason: 'raft-removed', text: 'This server is no longer a member of its group.', holds: hasReadiness('removed') },
   {
     reason: 'raft-no-address',
@@ -80,5 +89,9 @@ export const RAFT_HEALTH: readonly HealthCheck[] = [
     holds: ({ features }) => features.raft?.isRepairing === true,
   },
   { reason: 'raft-behind', text: 'This server is not a voter of its group.', holds: hasReadiness('learner') },
-  { reason: 'raft-behind', text: 'This member has not yet applied all writes that the group has committed.', holds: hasReadiness('behind') },
+  {
+    reason: 'raft-behind',
+    text: 'This member has not yet applied all writes that the group has committed.',
+    holds: hasReadiness('behind'),
+  },
 ];

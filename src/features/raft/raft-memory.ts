@@ -7,8 +7,8 @@
  *   descriptions   JSON for each region
  *
  * Invariant 1: a region's mode changes under all latches, together with the generation of the state word
- * (rule "decide under the latch"). The only exception is a log entry that fails to apply: it sets the mode `loading`
- * under the latches of the shards that it has modified.
+ *              (rule "decide under the latch"). The only exception is a log entry that fails to apply: it sets the mode
+ *              `loading` under the latches of the shards that it has modified.
  *
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it advances a durable position.
  */

@@ -12,7 +12,7 @@ import { RaftPlacement } from './data/raft-placement.ts';
 import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
-import { SharedRaftState, READ_MODE } from './raft-memory.ts';
+import { READ_MODE, SharedRaftState } from './raft-memory.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import { linesOf } from './users/user-lines.ts';
 

@@ -19,7 +19,7 @@ function lacksData(source: InfoSource): boolean {
 }
 
 export const REPLICA_HEALTH: readonly HealthCheck[] = [
-  { reason: 'replica-not-synced', text: "This replica has not synchronized with its master yet.", holds: lacksData },
+  { reason: 'replica-not-synced', text: 'This replica has not synchronized with its master yet.', holds: lacksData },
   {
     reason: 'replica-link-down',
     text: 'This replica has lost its master, and replica-serve-stale-data forbids reads.',

@@ -30,7 +30,7 @@ export const OWN_REPLICATION_SETTINGS = [
   yesNo(
     'replica-ignore-apply-errors',
     'no',
-    "Skip writes from the master that fail on this replica, letting its data diverge. no = stop replicating, and become ineligible for failover.",
+    'Skip writes from the master that fail on this replica, letting its data diverge. no = stop replicating, and become ineligible for failover.',
     { implemented: true },
   ),
   integer(
@@ -104,18 +104,32 @@ export const REPLICATION_SETTINGS = [
     alias: 'slave-announce-port',
     implemented: true,
   }),
-  integer('min-replicas-to-write', 0, 0, INT_MAX, 'Reject writes while fewer than this many replicas are healthy. 0 = never.', {
-    alias: 'min-slaves-to-write',
-    implemented: true,
-  }),
+  integer(
+    'min-replicas-to-write',
+    0,
+    0,
+    INT_MAX,
+    'Reject writes while fewer than this many replicas are healthy. 0 = never.',
+    {
+      alias: 'min-slaves-to-write',
+      implemented: true,
+    },
+  ),
   integer('min-replicas-max-lag', 10, 0, INT_MAX, 'Longest lag of a healthy replica, in seconds.', {
     alias: 'min-slaves-max-lag',
     implemented: true,
   }),
-  size('repl-backlog-size', '1mb', 1, LONG_MAX, 'Size of the backlog for partial resynchronization (at least 16 KiB).', {
-    clamp: [16384, Number.MAX_VALUE],
-    implemented: true,
-  }),
+  size(
+    'repl-backlog-size',
+    '1mb',
+    1,
+    LONG_MAX,
+    'Size of the backlog for partial resynchronization (at least 16 KiB).',
+    {
+      clamp: [16384, Number.MAX_VALUE],
+      implemented: true,
+    },
+  ),
   integer(
     'repl-backlog-ttl',
     3600,

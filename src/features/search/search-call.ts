@@ -13,11 +13,11 @@ import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.
 import { NO_LATCH, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { ArgumentCursor, textsOf } from './argument-cursor.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { checkRights } from './index-rights.ts';
 import { SearchError, shown } from './search-error.ts';
-import { textsOf, ArgumentCursor } from './argument-cursor.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 

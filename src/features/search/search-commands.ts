@@ -118,9 +118,17 @@ function cursorCommand(
 }
 
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
-  definitionCommand('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
-    steps: createSteps,
-  }),
+  definitionCommand(
+    'ft.create',
+    -5,
+    ['denyoom'],
+    ftCreate,
+    'Creates an index of hashes or JSON documents.',
+    CREATE_ARGUMENTS,
+    {
+      steps: createSteps,
+    },
+  ),
   definitionCommand('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
     ...[INDEX, token('SCHEMA'), token('ADD'), FIELDS],
   ]),
@@ -139,7 +147,10 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     },
   ),
   definitionCommand('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
-  definitionCommand('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [ALIAS, INDEX]),
+  definitionCommand('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [
+    ALIAS,
+    INDEX,
+  ]),
   definitionCommand('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
     summary: 'Returns the names of all indexes, or the commands that create them.',
@@ -163,7 +174,13 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     AGGREGATE_ARGUMENTS,
   ),
   {
-    ...query('ft.hybrid', -7, ftHybrid, 'Runs a text search and a vector search, and combines their results.', HYBRID_ARGUMENTS),
+    ...query(
+      'ft.hybrid',
+      -7,
+      ftHybrid,
+      'Runs a text search and a vector search, and combines their results.',
+      HYBRID_ARGUMENTS,
+    ),
     since: '8.4.0',
     // The reply contains the command's execution time.
     tips: NONDETERMINISTIC,

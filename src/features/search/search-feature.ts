@@ -2,8 +2,8 @@
 import type { Feature } from '../../server/main/feature.ts';
 import { isFilling } from './index/shard-indexes.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';
-import { SEARCH_SETTINGS } from './search-settings.ts';
 import { searchPart } from './search-maintenance.ts';
+import { SEARCH_SETTINGS } from './search-settings.ts';
 import { SUGGESTION_COMMANDS } from './suggestions/suggestion-commands.ts';
 import { SUGGESTIONS_TYPE } from './suggestions/suggestions-type.ts';
 
@@ -25,7 +25,10 @@ export const SEARCH: Feature = {
   aclCategories: ['search'],
   commands: [...SEARCH_COMMANDS, ...SUGGESTION_COMMANDS],
   missingCommands: [
-    [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'this is an internal command that only Redis servers send to each other'],
+    [
+      /^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/,
+      'this is an internal command that only Redis servers send to each other',
+    ],
     [
       /^ft\.(drop|add|m?get|del|profile|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
       'Skein does not implement this search command',

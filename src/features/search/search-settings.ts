@@ -50,10 +50,17 @@ export const SEARCH_SETTINGS = [
     'Maximum count in a LIMIT of FT.AGGREGATE and FT.HYBRID. The default means no limit.',
     { moduleArgument: 'MAXAGGREGATERESULTS', implemented: true, clamp: [0, UNLIMITED_ROWS] },
   ),
-  integer('search-min-prefix', 2, 1, INT_MAX, 'Minimum bytes in a prefix, suffix or infix query. Shorter ones match nothing.', {
-    moduleArgument: 'MINPREFIX',
-    implemented: true,
-  }),
+  integer(
+    'search-min-prefix',
+    2,
+    1,
+    INT_MAX,
+    'Minimum bytes in a prefix, suffix or infix query. Shorter ones match nothing.',
+    {
+      moduleArgument: 'MINPREFIX',
+      implemented: true,
+    },
+  ),
   integer(
     'search-cursor-max-idle',
     300_000,

@@ -22,7 +22,7 @@ import {
   viewOf,
   wrongArity,
 } from './set-access.ts';
-import { encode, M_OPTION, project, type Quantization, type Shape, DEFAULT_EF } from './stored-vector.ts';
+import { DEFAULT_EF, encode, M_OPTION, project, type Quantization, type Shape } from './stored-vector.ts';
 import { MAX_TEXT_BYTES, ROOT, TYPE_VECTOR_SET, vectorSetsOf } from './vector-sets.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['vadd', 'vrem', 'vsetattr']);
@@ -70,10 +70,7 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
   return { shape, vector, name: textArgument(args, next), attributes, efConstruction };
 }
 
-function checkShape(
-  { shape: asked, vector }: Addition,
-  { dimensions, inputDimensions, quantization, m }: Shape,
-): void {
+function checkShape({ shape: asked, vector }: Addition, { dimensions, inputDimensions, quantization, m }: Shape): void {
   if (asked.quantization !== quantization)
     throw new VectorSetError('ERR asked quantization mismatch with existing vector set');
   if (asked.m !== m) throw new VectorSetError('ERR asked M value mismatch with existing vector set');

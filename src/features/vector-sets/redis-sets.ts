@@ -58,7 +58,10 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
   check(m >= M_OPTION.min && m <= M_OPTION.max, 'invalid options');
   const shape: Shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, m };
   if (hasProjection && !(yield* readsUsualMatrix(from, shape)))
-    throwUnsupportedModuleValue(REDIS_SET_ID, 'a vector set uses a different projection matrix for REDUCE than Redis 8.8');
+    throwUnsupportedModuleValue(
+      REDIS_SET_ID,
+      'a vector set uses a different projection matrix for REDUCE than Redis 8.8',
+    );
   const sets = vectorSetsOf(sink.ks);
   sink.reserve(sets.growthBytes(0, shape, 0));
   const root = sets.create(shape);

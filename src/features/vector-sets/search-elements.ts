@@ -22,7 +22,7 @@ import {
   wrongArity,
 } from './set-access.ts';
 import { distanceTo, type SearchRequest, type SimilaritySearch } from './similarity-search.ts';
-import { decode, embedding, encode, project, type Shape, DEFAULT_EF } from './stored-vector.ts';
+import { DEFAULT_EF, decode, embedding, encode, project, type Shape } from './stored-vector.ts';
 import { ELEMENT } from './vector-sets.ts';
 
 const DEFAULT_COUNT = 10;

@@ -5,7 +5,7 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
-import { runToCompletion, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
+import { NO_LATCH, runToCompletion, type Steps } from '../../engine/api/command-steps.ts';
 import { TimeSlice } from '../vectors/time-slice.ts';
 import { type OpenSet, openSet } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';

@@ -19,7 +19,15 @@ import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
 import { openCodes } from '../vectors/vector-rows.ts';
 import { REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
-import { decode, M_OPTION, NUMBERS_AT, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import {
+  decode,
+  M_OPTION,
+  NUMBERS_AT,
+  QUANTIZATIONS,
+  type Shape,
+  scratchVector,
+  storedBytes,
+} from './stored-vector.ts';
 import {
   ATTRIBUTES_HEADER_BYTES,
   ELEMENT,

@@ -26,6 +26,7 @@ import type { ValueKind } from '../../storage/types/value-kind.ts';
 import type { OpenGraph } from '../vectors/open-graph.ts';
 import { VectorRows } from '../vectors/vector-rows.ts';
 import {
+  DEFAULT_EF,
   decode,
   NUMBERS_AT,
   QUANTIZATIONS,
@@ -33,7 +34,6 @@ import {
   scratchVector,
   stepOf,
   storedBytes,
-  DEFAULT_EF,
 } from './stored-vector.ts';
 
 export const TYPE_VECTOR_SET = 10;

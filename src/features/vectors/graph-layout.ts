@@ -20,12 +20,13 @@
  *   row's word  0 if the row number determines the level, or (index of its first list + 1) × 8 + its level
  *
  * Invariant 1: a row is *pending* from its write until it has neighbors and they link back to it. It is then *linked*.
- * Searches scan the pending rows.
+ *              Searches scan the pending rows.
  * Invariant 2: each write of a row changes its generation. A link to an absent row or to another generation is *stale*,
- * and is ignored. Generations wrap around, so an old link can become valid again and lead to a distant row, which costs
- * only one distance computation.
+ *              and is ignored. Generations wrap around, so an old link can become valid again and lead to a distant
+ *              row, which costs only one distance computation.
  * Invariant 3: a write changes only the graph's block and the directory, and announces those changes to the arena.
- * Neighbor lists change only between operations, unannounced and one link at a time (rule "links change beside reads").
+ *              Neighbor lists change only between operations, unannounced and one link at a time
+ *              (rule "links change beside reads").
  */
 
 export const GRAPH = {

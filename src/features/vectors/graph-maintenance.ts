@@ -107,7 +107,8 @@ class GraphMaintenance {
     if (latch.isClosed || !latch.shareSpin(SPIN_MICROS)) return 'refused';
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
     let builder = this.builders.get(shard);
-    if (builder === undefined) this.builders.set(shard, (builder = new HnswBuilder(new VectorRows(this.arenas[shard]))));
+    if (builder === undefined)
+      this.builders.set(shard, (builder = new HnswBuilder(new VectorRows(this.arenas[shard]))));
     builder.hasSavedGraphs = (start.features.vectors?.[CACHE_STATE.files] ?? 0) > 0;
     const mustEnd = (): boolean => latch.isContended() || latch.isClosed || host.clock.uptimeMs() >= endMs;
     const beginsMore = start.worker < access.owners.inService;

@@ -4,11 +4,11 @@
  * compare-and-swap. So several threads can build concurrently under a shared latch while searches run.
  */
 import { GRAPH, GROUP_ROWS, MAX_M, PHASE, rowOfLink } from './graph-layout.ts';
-import { LayerSearch, type Neighbors, efForLayer } from './layer-search.ts';
 import { type Kernel, SLOT, threadKernel } from './kernel.ts';
+import { efForLayer, LayerSearch, type Neighbors } from './layer-search.ts';
 import { graphsOf, type OpenGraph } from './open-graph.ts';
-import type { TimeSlice } from './time-slice.ts';
 import { RowDistances } from './row-distances.ts';
+import type { TimeSlice } from './time-slice.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 /** The repair sweep finds new neighbors for a row when this share of the links in one of its lists is stale. */
@@ -230,7 +230,9 @@ export class HnswBuilder {
     const count = Math.min(MAX_NEAR_DUPLICATES, this.graph.m >> 1);
     return (
       links.length >= count &&
-      links.slice(0, count).every((link) => this.load(SLOT.other, link) && this.space.areNearDuplicates(SLOT.origin, SLOT.other))
+      links
+        .slice(0, count)
+        .every((link) => this.load(SLOT.other, link) && this.space.areNearDuplicates(SLOT.origin, SLOT.other))
     );
   }
 

@@ -6,8 +6,8 @@ import { afterEachServer } from '../../env/module-state.ts';
 import { GROUP_ROWS, MAX_M, rowOfLink } from './graph-layout.ts';
 import { SLOT } from './kernel.ts';
 import type { OpenGraph } from './open-graph.ts';
-import type { TimeSlice } from './time-slice.ts';
 import type { RowDistances } from './row-distances.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 /** The memory that a LayerSearch needs for each visited row, including the unused capacity of its arrays. */
 export const BYTES_PER_VISITED_ROW = 48;
@@ -218,7 +218,8 @@ export class LayerSearch {
   }
 
   private add(link: number, distance: number): void {
-    if (this.visited === this.links.length) [this.links, this.distances] = [doubled(this.links), doubled(this.distances)];
+    if (this.visited === this.links.length)
+      [this.links, this.distances] = [doubled(this.links), doubled(this.distances)];
     this.links[this.visited] = link;
     this.distances[this.visited] = distance;
     this.offer(this.visited++);

@@ -75,7 +75,11 @@ export class RowGraphs {
 
   /** Sets efConstruction for future insertions. The value is clamped to the range from M to MAX_EF_CONSTRUCTION. */
   setEfConstruction(graph: number, efConstruction: number): void {
-    this.setWord(graph, GRAPH.efConstruction, Math.min(MAX_EF_CONSTRUCTION, Math.max(efConstruction, this.word(graph, GRAPH.m))));
+    this.setWord(
+      graph,
+      GRAPH.efConstruction,
+      Math.min(MAX_EF_CONSTRUCTION, Math.max(efConstruction, this.word(graph, GRAPH.m))),
+    );
   }
 
   /** Records that a row was added or overwritten: advances its generation and marks it as pending. */

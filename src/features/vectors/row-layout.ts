@@ -15,9 +15,9 @@
  * M is 0 in a table that never gets a graph (graph-layout.ts).
  *
  * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses the centre before it is
- * complete, and it never changes afterwards.
+ *              complete, and it never changes afterwards.
  * Invariant 2: `error` and `length` are upper bounds. A vector whose norm is too large for quantization has an infinite
- * error.
+ *              error.
  */
 import { MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';
 

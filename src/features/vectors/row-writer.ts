@@ -70,7 +70,12 @@ function sumOfSquares(codes: Int8Array): number {
  * the row. If `samples` is given, `centre` is only the running mean of that many vectors: the row does not use it, and
  * `centre` is updated in place to include this vector.
  */
-export function quantizeRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
+export function quantizeRow(
+  metric: Metric,
+  vector: Float64Array,
+  centre: Float32Array | null,
+  samples?: number,
+): Buffer {
   if (scratch.codes.length !== vector.length) scratch = scratchFor(vector.length);
   const { codes, centred } = scratch;
   writeFingerprint(new Int32Array(vector.buffer, vector.byteOffset, 2 * vector.length));

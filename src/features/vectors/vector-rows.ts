@@ -65,7 +65,8 @@ export class VectorRows {
    * enough. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions.
    */
   create(dimensions: number, metric: Metric, graph: GraphOptions | null = null): number {
-    if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS)) throw new RangeError(`vectors: invalid number of dimensions: ${dimensions}`);
+    if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS))
+      throw new RangeError(`vectors: invalid number of dimensions: ${dimensions}`);
     const root = this.arena.allocateZeroed(VectorRows.createBytes(dimensions));
     this.setWord(root, ROOT.dimensions, dimensions);
     this.setWord(root, ROOT.metric, METRICS.indexOf(metric));
@@ -149,7 +150,8 @@ export class VectorRows {
    */
   set(root: number, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);
-    if (vector.length !== dimensions) throw new RangeError(`vectors: expected ${dimensions} dimensions, got ${vector.length}`);
+    if (vector.length !== dimensions)
+      throw new RangeError(`vectors: expected ${dimensions} dimensions, got ${vector.length}`);
     const samples = this.word(root, ROOT.samples);
     if (samples === CENTRE_SAMPLES) return this.put(root, row, this.rowFor(root, vector));
     this.arena.willChange(root);

@@ -15,9 +15,9 @@
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
-import type { TimeSlice } from './time-slice.ts';
 import { MAX_QUANTIZED_SQUARES, quantize, subtract } from './quantization.ts';
 import { BLOCK_HEADER_BYTES, KIND, KIND_MASK, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
+import type { TimeSlice } from './time-slice.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 /**
@@ -139,7 +139,14 @@ export class VectorScan {
    * Scans rows [first, end), which start at position `place` of one block. Returns the next row to scan: `end`, unless
    * the visits exhaust the time slice.
    */
-  private scanRun(block: number, place: number, first: number, end: number, timeSlice: TimeSlice, to: ScanVisitor): number {
+  private scanRun(
+    block: number,
+    place: number,
+    first: number,
+    end: number,
+    timeSlice: TimeSlice,
+    to: ScanVisitor,
+  ): number {
     const { kernel, rowBytes } = this;
     this.multiply(block, place, end - first);
     let { limit } = to;

@@ -14,11 +14,11 @@ import type { Budget } from '../../engine/api/budget.ts';
 import { afterEachServer } from '../../env/module-state.ts';
 import type { Metric } from './distances.ts';
 import { GRAPH, GROUP_ROWS, GROUP_SHIFT, MIN_GRAPH_ROWS, rowOfLink } from './graph-layout.ts';
-import { BYTES_PER_VISITED_ROW, LayerSearch, type Neighbors, efForLayer } from './layer-search.ts';
 import { type Kernel, SLOT, threadKernel } from './kernel.ts';
+import { BYTES_PER_VISITED_ROW, efForLayer, LayerSearch, type Neighbors } from './layer-search.ts';
 import type { OpenGraph } from './open-graph.ts';
-import type { TimeSlice } from './time-slice.ts';
 import { RowDistances } from './row-distances.ts';
+import type { TimeSlice } from './time-slice.ts';
 import type { VectorRows } from './vector-rows.ts';
 import { type ScanVisitor, VectorScan } from './vector-scan.ts';
 

@@ -135,7 +135,8 @@ export class Bindings {
   /** Returns true if every `return` in a statement has exactly one value. */
   private returnsOnlySingleValues(s: Statement): boolean {
     countNode();
-    const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.returnsOnlySingleValues(one));
+    const all = (statements: readonly Statement[]): boolean =>
+      statements.every((one) => this.returnsOnlySingleValues(one));
     switch (s.type) {
       case 'return':
         return s.values.length === 1 && this.isOne(s.values[0]);

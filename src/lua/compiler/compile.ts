@@ -5,7 +5,7 @@
  */
 import { Script } from 'node:vm';
 import { isRangeError } from '../../env/thrown.ts';
-import { registerCode, newFileName } from '../runtime/code-files.ts';
+import { newFileName, registerCode } from '../runtime/code-files.ts';
 import * as coroutines from '../runtime/coroutine.ts';
 import { allocate, counted, look, MAX_DEPTH, overflow, run } from '../runtime/limits.ts';
 import { all, type LuaFunction, NO_RESULTS } from '../runtime/lua-values.ts';

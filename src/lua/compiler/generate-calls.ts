@@ -121,7 +121,8 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
   const args = [...(self === '' ? [] : [self]), ...e.args.slice(0, -1).map((arg) => expression(ctx, arg))].map(keep);
   assignments.push(`${result}=${results(ctx, last)}`);
   ctx.release(e.args.length + 2);
-  const call = (end: string): string => `${atLine(e.line)}${callee}(${callAnnotation(ctx, e, isLast)}${[...args, end].join()})`;
+  const call = (end: string): string =>
+    `${atLine(e.line)}${callee}(${callAnnotation(ctx, e, isLast)}${[...args, end].join()})`;
   return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
 }
 

@@ -4,12 +4,12 @@ import { allocateText, joinedText, spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
 import { isTrue, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from '../runtime/lua-values.ts';
 import { LuaTable } from '../runtime/table.ts';
+import { convertInSegments } from './segmented-conversion.ts';
 import { captureOf, capturesOf } from './string-captures.ts';
 import { format } from './string-format.ts';
 import { patternOf } from './string-pattern-parser.ts';
 import { matchStart, search } from './string-patterns.ts';
 import { gsub } from './string-replace.ts';
-import { convertInSegments } from './segmented-conversion.ts';
 
 /** The maximum number of stack slots that a C function may use in Lua. */
 const MAX_STACK = 8000;

@@ -11,21 +11,21 @@ import { ANY, type ByteSet, bracketSet, escaped, single } from './character-clas
 import { ParseCache } from './parse-cache.ts';
 import { MAX_CAPTURES, POSITION, TEXT, UNFINISHED } from './string-captures.ts';
 import {
+  BACK_REFERENCE,
   BALANCED,
   BYTE,
   CLOSE,
   END,
-  LAZY,
   FRONTIER,
   GREEDY,
-  OPTIONAL,
+  LAZY,
   MALFORMED,
   NEVER,
   ONE,
   OPEN,
+  OPTIONAL,
   type Pattern,
   PatternNode,
-  BACK_REFERENCE,
   SUBJECT_END,
 } from './string-pattern-nodes.ts';
 

@@ -6,7 +6,7 @@
  * node has at most one choice point at a time, so neither recursion nor a separate stack is needed.
  *
  * Invariant: no Lua code runs during a match, so the choice points and captures belong to a single match. Callers must
- * read the results that they need before they call a function of the script.
+ *            read the results that they need before they call a function of the script.
  */
 
 import { spend } from '../runtime/limits.ts';
@@ -14,20 +14,20 @@ import { LuaError } from '../runtime/lua-errors.ts';
 import type { ByteSet } from './character-classes.ts';
 import { captureEnds, captureStarts } from './string-captures.ts';
 import {
+  BACK_REFERENCE,
   BALANCED,
   BYTE,
   CLOSE,
   END,
-  LAZY,
   FRONTIER,
   GREEDY,
-  OPTIONAL,
+  LAZY,
   MALFORMED,
   ONE,
   OPEN,
+  OPTIONAL,
   type Pattern,
   type PatternNode,
-  BACK_REFERENCE,
   SUBJECT_END,
 } from './string-pattern-nodes.ts';
 

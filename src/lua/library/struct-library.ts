@@ -15,7 +15,7 @@ import {
 } from '../runtime/number-bits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { LuaTable } from '../runtime/table.ts';
-import { finishText, discardText, reserve, startText, writeByte, writeText, written } from './byte-writer.ts';
+import { discardText, finishText, reserve, startText, writeByte, writeText, written } from './byte-writer.ts';
 import { StructFormat } from './struct-format.ts';
 
 const MAX_RESULTS = 8000;

@@ -4,12 +4,12 @@
  * work, roughly one byte or element visited.
  *
  * Invariant 1: no code that a script can reach runs for longer than about a millisecond without calling `spend`. This
- * includes library functions that loop over strings or tables.
+ *              includes library functions that loop over strings or tables.
  *
  * Invariant 2: pcall never catches `SCRIPT_ENDED`, which terminates a script. Only the engine catches it.
  *
  * Invariant 3: the counters only determine when the heap and the stack are measured. A script fails because of a
- * measurement, never because of a counter (rule "scripts are measured").
+ *              measurement, never because of a counter (rule "scripts are measured").
  *
  * Invariant 4: every concatenated string passes through `joinedText` before a script receives it.
  */

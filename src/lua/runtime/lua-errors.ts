@@ -5,7 +5,7 @@
  * (code-files.ts). Library functions call script functions through `callFromLibrary`, whose frame represents one level
  * of Lua's stack that has no line.
  */
-import { type CallAnnotation, isCompiled, locationOf, annotationOf, type SourceLocation } from './code-files.ts';
+import { annotationOf, type CallAnnotation, isCompiled, locationOf, type SourceLocation } from './code-files.ts';
 import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 

@@ -5,11 +5,11 @@
  *   value   array[key - 1]   │ hash.get(key)
  *
  * Invariant 1: `hash` never contains the key array.length + 1, so the array part never ends in the middle of a
- * sequence.
+ *              sequence.
  *
  * Invariant 2: a key that is set to nil stays in `hash` as a tombstone with the value undefined, so that `next` can
- * continue from it. Tombstones are purged when they are the majority and a new key is added, and when a traversal
- * starts with them.
+ *              continue from it. Tombstones are purged when they are the majority and a new key is added, and when a
+ *              traversal starts with them.
  */
 
 import { lastArrayKey } from './array-sizing.ts';

@@ -338,7 +338,11 @@ export class Acceptor {
     // mock, which must do neither.
     const listens = listenersOf(settings).length > 0;
     const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks()) : null;
-    if (staticReader === false) log.line('notice', 'This runtime does not support a shared read buffer, so connections are read through slower data events');
+    if (staticReader === false)
+      log.line(
+        'notice',
+        'This runtime does not support a shared read buffer, so connections are read through slower data events',
+      );
     // Moving connections requires the static read buffer: a socket that uses `data` events may have buffered input
     // internally.
     this.router.canMove =
@@ -403,7 +407,11 @@ export class Acceptor {
     );
     const notice = NOTICES[this.sockets.mode];
     if (notice !== '') log.line('notice', notice);
-    for (const line of startSummary(settings, (kind) => listeners.addressesOf(kind), this.durabilityProvider?.durability))
+    for (const line of startSummary(
+      settings,
+      (kind) => listeners.addressesOf(kind),
+      this.durabilityProvider?.durability,
+    ))
       log.line('notice', line);
     for (const { name } of listenersOf(settings)) log.line('notice', `Ready to accept connections ${name}`);
   }

@@ -7,11 +7,12 @@
  *                                                          evict, or OOM     OOM          the kernel kills the process
  *
  * Invariant 1: deleting a key lowers no bound. The hole (free block) that the key leaves in a page counts as available
- * memory until the allocator takes new pages despite the hole. Otherwise each eviction would trigger another.
+ *              memory until the allocator takes new pages despite the hole. Otherwise each eviction would trigger
+ *              another.
  * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that reason,
- * because the cause may be memory that eviction cannot free.
+ *              because the cause may be memory that eviction cannot free.
  * Invariant 3: free pages stay resident only below the soft mark. They can store new data, but buffers, heaps and the
- * kernel cannot use them.
+ *              kernel cannot use them.
  */
 import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';

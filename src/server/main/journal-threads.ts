@@ -87,7 +87,11 @@ export class JournalThreads {
       // The memory that CONFIG SET checked for is no longer available. Nothing is synced until a later attempt
       // succeeds.
       if (!isSystemError(error)) throw error;
-      if (!this.hasWarned) this.deps.log.line('warning', `The AOF writer thread cannot start yet, so the AOF is not synced: ${error.message}`);
+      if (!this.hasWarned)
+        this.deps.log.line(
+          'warning',
+          `The AOF writer thread cannot start yet, so the AOF is not synced: ${error.message}`,
+        );
       this.hasWarned = true;
       return;
     }

@@ -7,7 +7,7 @@
  *   home     most of its commands use a shard of another worker, and its worker encounters latch contention
  *
  * Invariant 1: no move takes a worker above its fair share of the active connections. A worker that has reached its
- * share gives up one connection in exchange.
+ *              share gives up one connection in exchange.
  * Invariant 2: a move home never makes a worker so busy that the next round would relieve that worker.
  */
 import type { ConnectionLoad, LoadReport, MoveRequest } from '../threads/routing-messages.ts';

@@ -204,7 +204,9 @@ export class NewConnections {
    * bits.
    */
   openOf(worker: number): number {
-    return (this.assigned[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0;
+    return (
+      (this.assigned[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
+    );
   }
 
   /**

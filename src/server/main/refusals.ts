@@ -3,9 +3,9 @@
  * handshake or may be a liveness probe.
  *
  * Invariant 1: at most MAX_REFUSED rejected connections are open, so a connection flood cannot exhaust the file
- * descriptors.
+ *              descriptors.
  * Invariant 2: a flood displaces its own connections, not a probe that differs from the flood in client address, in
- * server port, or in whether it has sent data.
+ *              server port, or in whether it has sent data.
  */
 import type { Socket } from 'node:net';
 import { allPorts, FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';

@@ -42,7 +42,10 @@ export class ServiceManager {
     if (kind !== 'systemd') return;
     this.send('STATUS=Skein is loading...\n');
     // Keep extending the timeout, or systemd would kill a server that loads for longer than TimeoutStartSec.
-    this.timeout = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * EXTEND_TIMEOUT_INTERVAL_MS * 1000}\n`), EXTEND_TIMEOUT_INTERVAL_MS);
+    this.timeout = setInterval(
+      () => this.send(`EXTEND_TIMEOUT_USEC=${3 * EXTEND_TIMEOUT_INTERVAL_MS * 1000}\n`),
+      EXTEND_TIMEOUT_INTERVAL_MS,
+    );
     this.timeout.unref();
   }
 

@@ -10,9 +10,9 @@
  *   crash      a thread died, or a bug ─► crash report, published records are written ─► exit 1
  *
  * Invariant 1: on every path, records that were published to a journal are written before the exit, if the disk accepts
- * them.
+ *              them.
  * Invariant 2: the acceptor's event loop keeps running during a shutdown, so signals and thread deaths are still
- * detected.
+ *              detected.
  */
 
 import { rmSync } from 'node:fs';

@@ -21,9 +21,10 @@
  * moves once its output has been sent (`isLeaving`).
  *
  * Invariant 1: once the output is backed up, commands add at most as much output as there is unparsed input, plus one
- * batch and one reply.
+ *              batch and one reply.
  * Invariant 2: a paused connection is always resumed by some event: the reply to the parked command, more input, or
- * output leaving the outbox or the socket's write queue. If there is only a backlog of commands, `resume` is scheduled.
+ *              output leaving the outbox or the socket's write queue. If there is only a backlog of commands, `resume`
+ *              is scheduled.
  */
 
 import { ERR } from '../../engine/api/errors.ts';
@@ -198,7 +199,8 @@ export class Connection implements Peer, OutputOwner {
     if (!isAllocationFailure(error)) throw error;
     this.input.drop();
     if (answers && !this.isPaused) this.endWithError(ERR.NO_BUFFER);
-    else this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client, out of memory for its query buffer: ', '');
+    else
+      this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client, out of memory for its query buffer: ', '');
   }
 
   /** The known length of the partial frame, capped at client-query-buffer-limit. */

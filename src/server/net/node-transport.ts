@@ -8,7 +8,7 @@
  * only one client is active, there are no other reads to wait for, so its commands run inside its read callback.
  *
  * Invariant: a socket has at most one queued read, and its later bytes, its EOF and its close reach the sink after that
- * read.
+ *            read.
  */
 import type { Socket } from 'node:net';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';

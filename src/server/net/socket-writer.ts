@@ -3,7 +3,7 @@
  * to the native handle (write-requests.ts). The kernel almost always accepts a whole reply immediately.
  *
  * Invariant: bytes that the kernel did not accept immediately stay referenced by their write request until it
- * completes.
+ *            completes.
  */
 import type { Socket } from 'node:net';
 import {

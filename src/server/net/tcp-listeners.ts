@@ -177,7 +177,9 @@ export class TcpListeners {
     } catch (error) {
       for (const [i, { servers }] of this.open.entries())
         for (const server of servers.splice(lengths[i])) server.close();
-      this.deps.warn(`Cannot open the port of worker ${node}, so other nodes keep its slots: ${(error as Error).message}`);
+      this.deps.warn(
+        `Cannot open the port of worker ${node}, so other nodes keep its slots: ${(error as Error).message}`,
+      );
       return false;
     }
   }

@@ -99,7 +99,8 @@ class SaveRun {
       else this.writeFile(file);
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
-      else if (isAllocationFailure(error)) this.result.errorText = 'Out of memory while allocating a buffer for a value';
+      else if (isAllocationFailure(error))
+        this.result.errorText = 'Out of memory while allocating a buffer for a value';
       else if (isSystemError(error)) this.result.errorText = error.message;
       else if (error instanceof EntryTooLarge || error instanceof SnapshotOutOfMemory)
         this.result.errorText = error.message;

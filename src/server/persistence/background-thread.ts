@@ -8,7 +8,7 @@
  *
  * Invariant 1: a pool gets work only after all its threads have responded. Without helpers the work just takes longer.
  * Invariant 2: a task runs for every file of a snapshot, even after a failure, because only the task releases the
- * snapshots of the file's shards.
+ *              snapshots of the file's shards.
  */
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
@@ -104,7 +104,10 @@ export class BackgroundThread {
    */
   private async withHelpers<T>(threads: number, work: (pool: Pool) => Promise<T>): Promise<T | null> {
     const pool = await this.open(threads).catch((error: Error) => {
-      this.log.line('warning', `The background thread continues without helper threads, because its helpers cannot start: ${error.message}`);
+      this.log.line(
+        'warning',
+        `The background thread continues without helper threads, because its helpers cannot start: ${error.message}`,
+      );
       return null;
     });
     return pool && work(pool).finally(() => this.close(pool));

@@ -147,7 +147,10 @@ export class CommitLogManager {
   private warn(reason: string): void {
     const { host, log } = this.deps;
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
-    log.line('warning', `The commit log (skein.commits) cannot be used, so each shard's AOF is synced separately, which is slower: ${reason}`);
+    log.line(
+      'warning',
+      `The commit log (skein.commits) cannot be used, so each shard's AOF is synced separately, which is slower: ${reason}`,
+    );
   }
 }
 

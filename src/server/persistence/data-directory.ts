@@ -24,13 +24,13 @@ import {
 } from '../../storage/files/data-set.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { completeShards, cutShards, type RecoveredShard, scanRequests, startOf } from '../../storage/files/recovery.ts';
-import { writeRedisGuard } from '../../storage/files/redis-guard.ts';
 import {
+  areRedisFilesUnchanged,
   findRedisJournal,
   findRedisSnapshot,
-  areRedisFilesUnchanged,
   type RedisData,
 } from '../../storage/files/redis-files.ts';
+import { writeRedisGuard } from '../../storage/files/redis-guard.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
@@ -279,7 +279,8 @@ export class DataDirectory {
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.location, memory, snapshots, () => {});
-    if (typeof written === 'string') throw new DataSetError(`The data imported from Redis cannot be written to disk: ${written}`);
+    if (typeof written === 'string')
+      throw new DataSetError(`The data imported from Redis cannot be written to disk: ${written}`);
     const { keys, fileBytes, aside } = written;
     this.dataSet = written.dataSet;
     this.log.line(
@@ -301,7 +302,10 @@ export class DataDirectory {
       writeRedisGuard(this.location);
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      this.log.line('warning', `Failed to write the guard line that prevents Redis from starting in this directory with outdated or no data: ${error.message}`);
+      this.log.line(
+        'warning',
+        `Failed to write the guard line that prevents Redis from starting in this directory with outdated or no data: ${error.message}`,
+      );
     }
   }
 }

@@ -4,7 +4,7 @@
  * directory as in Redis, provided that all their file names differ.
  *
  * Invariant 1: the acceptor holds the locks, because a lock is released when its thread exits, and workers start and
- * exit at run time.
+ *              exit at run time.
  * Invariant 2: a lock is released before exit only when no thread writes its files any more.
  */
 import { basename, dirname, join } from 'node:path';
@@ -127,7 +127,8 @@ export function askForClaim(
   const answer = new SharedArrayBuffer(ANSWER_BYTES);
   const word = new Int32Array(answer, 0, 1);
   send({ kind: 'claim', purpose, parent, name, answer });
-  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out') return `timed out while locking the data files in ${parent}`;
+  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out')
+    return `timed out while locking the data files in ${parent}`;
   return word[0] === 1 ? null : Buffer.from(answer, 4, word[0] - 1).toString();
 }
 

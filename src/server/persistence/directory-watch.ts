@@ -102,7 +102,10 @@ export class DirectoryWatch {
     access.process[PROCESS.claimedDirectory] = 0;
     control.reportSyncFailure(0, ERRNO.ENOENT);
     control.wakeJournalThread();
-    log.line('warning', `The disk has failed: ${loss}. The data now exists only in memory. Back it up before you restart the server.`);
+    log.line(
+      'warning',
+      `The disk has failed: ${loss}. The data now exists only in memory. Back it up before you restart the server.`,
+    );
   }
 
   private checkSnapshot(): void {

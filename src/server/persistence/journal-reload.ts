@@ -19,7 +19,7 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
 import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { type Claims, AOF_DIRECTORY_CHANGED, isClaimed } from './directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED, type Claims, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './loading/load-requests.ts';
@@ -70,7 +70,8 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return AOF_DIRECTORY_CHANGED;
-  if (written !== null && written.shards !== memory.shards) return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
+  if (written !== null && written.shards !== memory.shards)
+    return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
     return 'the data set on disk assigns slots to shards differently from this server';
   const location = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };

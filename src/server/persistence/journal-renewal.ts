@@ -11,7 +11,7 @@
  *   switch   under all latches: the new files replace the old ones, and the journals continue in new increments
  *
  * Invariant 1: after a crash at any point, recovery finds either the old files, as far as they reached the disk, or the
- * complete new files.
+ *              complete new files.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -80,7 +80,10 @@ export class JournalRenewal {
     const errorText = await this.attempt();
     if (errorText !== null && errorText !== this.lastProblem) {
       this.lastProblem = errorText;
-      this.deps.log.line('warning', `The AOF cannot be written to new files after the fsync error (retrying every second): ${errorText}`);
+      this.deps.log.line(
+        'warning',
+        `The AOF cannot be written to new files after the fsync error (retrying every second): ${errorText}`,
+      );
     }
     // Check again even after success, because another sync may have failed meanwhile.
     this.deps.host.after(RETRY_MS, () => this.deps.host.watch(this.retry())).unref();

@@ -9,12 +9,12 @@
  *   after    old files and leftovers of failed rewrites are removed   manifest: b2 i2
  *
  * Invariant 1: after a crash at any point, each manifest lists files that contain all data: either the old files and
- * the new increment, or the new files.
+ *              the new increment, or the new files.
  * Invariant 2: when a manifest lists a base, all shards are on stable storage up to that base's snapshot point
- * (rule "consistent cut"), because the old increments are synced before writing of the base starts.
+ *              (rule "consistent cut"), because the old increments are synced before writing of the base starts.
  * Invariant 3: no durable position advances from the snapshot point until the old increments, the new increments and
- * the manifests are on stable storage. So after a power loss at any time, recovery truncates at or after every durable
- * position.
+ *              the manifests are on stable storage. So after a power loss at any time, recovery truncates at or after
+ *              every durable position.
  * Invariant 4: all syncs run on the background thread, so the acceptor accepts new connections while fsync is slow.
  */
 import { statSync } from 'node:fs';
@@ -60,7 +60,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
 import { dataSetLocation } from './data-directory.ts';
 import { writeBases } from './data-set-writer.ts';
-import { claimsOf, AOF_DIRECTORY_CHANGED, isClaimed } from './directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED, claimsOf, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
@@ -363,7 +363,10 @@ class Rewrite {
         await this.blocking(() => removeInBackground(path));
       } catch (error) {
         if (!isSystemError(error)) throw error;
-        this.deps.log.line('warning', `Failed to remove an obsolete AOF file, the next rewrite or restart will try again: ${error.message}`);
+        this.deps.log.line(
+          'warning',
+          `Failed to remove an obsolete AOF file, the next rewrite or restart will try again: ${error.message}`,
+        );
       }
     }
   }

@@ -3,7 +3,7 @@
  * a crash the file does not exist, because the journal may then contain more or fewer changes than the replicas.
  *
  * Invariant: the file is valid only for the data set id and the journal positions that it lists, and startup removes it
- * before any data changes.
+ *            before any data changes.
  */
 
 import { crc32 } from 'node:zlib';

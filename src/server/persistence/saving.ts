@@ -16,7 +16,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { baseBytes, rewriteJournals, trackRewrite, rewriteWhileDisabled } from './journal-rewrite.ts';
+import { baseBytes, rewriteJournals, rewriteWhileDisabled, trackRewrite } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */

@@ -4,7 +4,7 @@
  *
  * Invariant 1: only one snapshot runs at a time. After it has finished, no shard retains copy-on-write data for it.
  * Invariant 2: the background thread is started before the snapshot point. If the thread cannot start, no snapshot has
- * begun.
+ *              begun.
  */
 
 import { crc32 } from 'node:zlib';

@@ -2,9 +2,9 @@
  * Changes server-wide state under the latches of all shards (rule "decide under the latch").
  *
  * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round acquires all or
- * none.
+ *              none.
  * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it. It
- * then attempts no acquisition until it has priority, because it cannot withdraw from the priority queue.
+ *              then attempts no acquisition until it has priority, because it cannot withdraw from the priority queue.
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latch.ts';

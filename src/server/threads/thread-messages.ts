@@ -5,7 +5,7 @@ import type { PortKind } from '../../config/listeners.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import type { AclLogMemory } from '../../engine/acl/acl-log.ts';
 import type { UsersMemory } from '../../engine/acl/users.ts';
-import type { AcceptorRequest, Requester, CoreRequest } from '../../engine/api/session/acceptor-requests.ts';
+import type { AcceptorRequest, CoreRequest, Requester } from '../../engine/api/session/acceptor-requests.ts';
 import type { PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import type { ScriptStoreMemory } from '../../engine/scripting/script-store.ts';
 import type { ClientRecordsMemory } from '../../engine/stats/client-records.ts';

@@ -20,7 +20,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK, dataSetLockHolder } from '../persistence/data-set-lock.ts';
+import { dataSetLockHolder, lockDataSet, unlockDataSet, WORK } from '../persistence/data-set-lock.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';

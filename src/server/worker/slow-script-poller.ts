@@ -8,7 +8,7 @@
  *   script ──► every thousand instructions ──► ScriptHost.runsOn ──► poll ──► new connections, client input, SCRIPT KILL
  *
  * Invariant 1: commands that are served here acquire no latch and change no data. All other commands wait until the
- * script ends.
+ *              script ends.
  * Invariant 2: input that was read here but not served is the first input that the event loop serves afterwards.
  */
 import type { Scripts } from '../../engine/dispatch/atomic/scripts.ts';

@@ -2,7 +2,7 @@
  * The state of a replica's connection to its master, stored in shared memory for all threads. Worker 0 writes it.
  *
  * Invariant: any thread can end the link by calling `reset`, which sets the state `none`. Only `begin` leaves that
- * state, so the old connection cannot undo the reset.
+ *            state, so the old connection cannot undo the reset.
  */
 import { LinkNotifier } from './link-notifier.ts';
 import { LINK, LINK_STATE_BYTES } from './replication-memory.ts';

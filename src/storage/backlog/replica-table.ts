@@ -3,7 +3,7 @@
  * writes that replica's entry.
  *
  * Invariant 1: an entry belongs to one worker from `claim` to `release`. The only exception is the initial cursor of a
- * full synchronization, which the acceptor sets.
+ *              full synchronization, which the acceptor sets.
  * Invariant 2: entries are claimed and released, and cursors are moved, only under the stream's lock (stream-log.ts).
  */
 

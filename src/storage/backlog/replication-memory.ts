@@ -7,7 +7,7 @@
  * A position is a *replication offset*: the number of bytes in the stream before it.
  *
  * Invariant 1: everything except the replica table is read and changed under the lock. The lock is acquired after any
- * latches, and is held only to copy bytes.
+ *              latches, and is held only to copy bytes.
  */
 import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';

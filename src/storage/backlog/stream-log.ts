@@ -7,7 +7,7 @@
  *        │ repl-backlog-size: for replicas that reconnect           │
  *
  * Invariant 1: an appender never waits for a reader. A reader that lags too far finds that its bytes have been
- * discarded (`read` returns -1).
+ *              discarded (`read` returns -1).
  * Invariant 2: the head advances past the bytes of an operation only when they are complete.
  */
 

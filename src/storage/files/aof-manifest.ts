@@ -73,7 +73,8 @@ export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   const manifest: ShardManifest = { base: null, increments: [] };
   const lines = content.toString('utf8').split('\n');
   if (content.length === 0) throw new Error('Found an empty AOF manifest');
-  if (lines.pop() !== '') throw new Error('its last line does not end with a newline: Invalid AOF manifest file format');
+  if (lines.pop() !== '')
+    throw new Error('its last line does not end with a newline: Invalid AOF manifest file format');
   lines.forEach((line, index) => {
     if (line.startsWith('#') || (ofRedis && index === 0 && line.startsWith(GUARD_PREFIX))) return;
     const errorText =

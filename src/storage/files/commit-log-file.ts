@@ -126,7 +126,12 @@ function countMissing(files: Files, { path, copies }: Increment): number {
     let missingBytes = 0;
     for (const { offset, bytes } of copies) {
       if (offset > size)
-        throw new DamageError(path, size, `it ends here, but the data for it in ${COMMIT_LOG} starts at byte ${offset}`, ADVICE);
+        throw new DamageError(
+          path,
+          size,
+          `it ends here, but the data for it in ${COMMIT_LOG} starts at byte ${offset}`,
+          ADVICE,
+        );
       const present = Buffer.alloc(bytes.length);
       readFully(files, fd, present, present.length, offset);
       for (let i = 0; i < bytes.length; i++) {

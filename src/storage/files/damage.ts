@@ -1,7 +1,8 @@
 /**
  * The default advice for a corrupt file of a data set. Restoring only that file would leave the shards inconsistent.
  */
-export const ADVICE_FOR_DIRECTORIES = 'Restore the whole directory from a backup, because its files must be consistent with each other.';
+export const ADVICE_FOR_DIRECTORIES =
+  'Restore the whole directory from a backup, because its files must be consistent with each other.';
 
 /** Thrown for a corrupt file, which must not be loaded. `offset` is the first byte that cannot be read. */
 export class DamageError extends Error {

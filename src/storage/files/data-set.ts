@@ -13,8 +13,9 @@
  *
  * Invariant 1: a manifest lists a file only after the file's content and directory entry are on stable storage.
  * Invariant 2: a data set appears atomically. It is created in a temporary directory and synced. That directory is then
- * renamed or, if the target contains other files, its entries are moved one by one, skein.manifest last. Startup
- * completes an interrupted move. Leftovers of an interrupted creation are removed by the next creation.
+ *              renamed or, if the target contains other files, its entries are moved one by one, skein.manifest last.
+ *              Startup completes an interrupted move. Leftovers of an interrupted creation are removed by the next
+ *              creation.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
@@ -30,8 +31,8 @@ import {
 import { DamageError } from './damage.ts';
 import { directoryRightsOf, fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
 import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
-import { writeRedisGuard } from './redis-guard.ts';
 import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
+import { writeRedisGuard } from './redis-guard.ts';
 import type { ShardFile } from './scan.ts';
 
 /** Where a data set is. */
@@ -309,7 +310,10 @@ function completeInterruptedMove(location: DataSetLocation): void {
   const { files, directory } = location;
   if (!isHalfMoved(location)) return;
   // If the old data set was being moved away for removal, the rest of it is marked for removal as well.
-  moveToFinalPath(location, files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX)) ? DISCARDED_PREFIX : BACKUP_PREFIX);
+  moveToFinalPath(
+    location,
+    files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX)) ? DISCARDED_PREFIX : BACKUP_PREFIX,
+  );
 }
 
 /**

@@ -2,7 +2,7 @@
  * Creates journal files: increments, to which records are appended, and bases, which store a shard's state as records.
  *
  * Invariant 1: unless a function's comment says otherwise, the content and directory entry of the file that it returns
- * are on stable storage, so a manifest may list the file.
+ *              are on stable storage, so a manifest may list the file.
  */
 import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';

@@ -114,7 +114,10 @@ export function cutShards(
     const bytes = bytesCut(scan, cutPositions[shard]);
     if (bytes === 0) return;
     const text = cutText(scan, cutPositions[shard], cut[shard]);
-    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was truncated. Set it to yes to discard these bytes and start`);
+    if (!options.loadTruncated)
+      throw new TruncatedError(
+        `${text}: aof-load-truncated is no, so nothing was truncated. Set it to yes to discard these bytes and start`,
+      );
     options.warn(text);
   });
   return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));
@@ -132,7 +135,11 @@ function cutPosition(scan: ScanResult, cut: number): CutPosition {
   if (cut === scan.end) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
   const part = scan.parts.find(({ start }) => start === cut);
   if (part === undefined || part.file < scan.files.length - 2)
-    throw new DamageError(lastFile(scan).path, 0, `recovery would have to truncate the shard at position ${cut}, which is in an earlier file`);
+    throw new DamageError(
+      lastFile(scan).path,
+      0,
+      `recovery would have to truncate the shard at position ${cut}, which is in an earlier file`,
+    );
   return { file: part.file, end: part.offset, size: size(part.file) };
 }
 

@@ -7,7 +7,7 @@
  *   <dir>/<dbfilename>                                  an RDB file, used if there is no AOF
  *
  * Invariant 1: a data set that shares its directory with Redis files contains a file `skein.taken-over`, which
- * describes those files as they were when the data set was created.
+ *              describes those files as they were when the data set was created.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';

@@ -26,7 +26,13 @@ export function writeRedisGuard({ files, parent, directory, prefix }: DataSetLoc
     files.makeDirectory(directory);
     files.syncDirectory(parent);
   }
-  replaceFile(files, directory, name, Buffer.concat([Buffer.from(GUARD_LINE, 'latin1'), content]), fileRightsIn(directory));
+  replaceFile(
+    files,
+    directory,
+    name,
+    Buffer.concat([Buffer.from(GUARD_LINE, 'latin1'), content]),
+    fileRightsIn(directory),
+  );
 }
 
 /** Returns the content of a manifest without the guard line, that is, as Redis wrote it. */

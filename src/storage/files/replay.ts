@@ -116,7 +116,8 @@ class FileReplay {
     this.report(at);
     this.base += at;
     if (this.base === this.size) return false;
-    if (this.base + needed > this.size) throw new TornRecordError(this.path, this.base, 'the last record is incomplete');
+    if (this.base + needed > this.size)
+      throw new TornRecordError(this.path, this.base, 'the last record is incomplete');
     const capacity = needed + this.files.readAheadBytes();
     const target = needed > this.buf.length ? newBuffer(capacity) : this.buf;
     this.buf.copy(target, 0, at, this.filled);

@@ -4,7 +4,7 @@
  *
  * Invariant 1: while the latch is held, nothing is passed to the sink and nothing blocks.
  * Invariant 2: entries returned by the traversal, and all handles in them, belong to the snapshot and stay valid
- * between slices.
+ *              between slices.
  */
 
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';

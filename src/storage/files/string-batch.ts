@@ -3,7 +3,7 @@
  * their lookups need. The caller must hold the shard's latch.
  *
  * Invariant 1: the batch stores only offsets and integers. The bytes of keys and values must stay in the caller's
- * buffer until `put`.
+ *              buffer until `put`.
  */
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { writeInteger } from '../../resp/numbers.ts';

@@ -10,10 +10,10 @@
  *
  * Invariant 1: only the holder of the shard's latch uses the table.
  * Invariant 2: each record before `covered` ends at or before `floor`, or at or before the bucket positions of all keys
- * that it changes.
+ *              that it changes.
  * Invariant 3: records published without updating the table count as changes to every key. A thread may therefore stop
- * and start using the table between any two operations, and code that ignores the table cannot cause a reply to be sent
- * too early.
+ *              and start using the table between any two operations, and code that ignores the table cannot cause a
+ *              reply to be sent too early.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 

@@ -10,7 +10,7 @@
  * any other file. The log has a fixed size and is overwritten in place, so an fsync has no metadata to write.
  *
  * Invariant 1: every valid entry is a correct copy, even one from an earlier pass over the log. A reader therefore
- * needs neither an order of entries nor an end marker.
+ *              needs neither an order of entries nor an end marker.
  * Invariant 2: the bytes of a shard's file before `durableBytes` are on stable storage, in the file or in the log.
  * Invariant 3: only the thread that holds GLOBAL.round uses the log.
  */

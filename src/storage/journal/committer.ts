@@ -3,7 +3,7 @@
  * one instance per process.
  *
  * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is failing
- * or, with aof-strict-everysec, slow.
+ *              or, with aof-strict-everysec, slow.
  */
 import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';

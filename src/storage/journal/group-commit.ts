@@ -17,15 +17,15 @@
  * bytes fit (commit-log.ts). A round that syncs files also syncs every file that has entries in the log.
  *
  * Invariant 1: the positions captured by a round never split a joint flush. A shard that is skipped has not taken part
- * in a joint flush since its last sync. So after a power loss, recovery finds a cut that includes all durable positions
- * (rule "consistent cut").
+ *              in a joint flush since its last sync. So after a power loss, recovery finds a cut that includes all
+ *              durable positions (rule "consistent cut").
  * Invariant 2: durable positions advance only after all syncs of the round have succeeded.
  * Invariant 3: after a failed fsync, no fsync is retried and no durable position advances
- * (rule "a failed fsync is final").
+ *              (rule "a failed fsync is final").
  * Invariant 4: a round first releases the lock and then reads the set of waiting threads. A thread that registers and
- * then finds the lock held will therefore be woken; if it finds the lock free, it must request a round
- * (rule "register, then check again"). After a failed fsync the waiting threads are woken immediately, and find the
- * error in the state word.
+ *              then finds the lock held will therefore be woken; if it finds the lock free, it must request a round
+ *              (rule "register, then check again"). After a failed fsync the waiting threads are woken immediately, and
+ *              find the error in the state word.
  */
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';

@@ -6,11 +6,11 @@
  * whose link points to missing data, so it keeps either all batches of the cycle or none.
  *
  * Invariant 1: the batches contain all parts of the closed epoch and none of the open epoch, so their ends never split
- * a transaction (rule "consistent cut").
+ *              a transaction (rule "consistent cut").
  * Invariant 2: no written position advances until all batches are in their files. After a failure the epoch stays
- * closed, and the next attempt writes it again.
+ *              closed, and the next attempt writes it again.
  * Invariant 3: a flush acquires its locks only with try-lock, first GLOBAL.flush and then `drain` of each member. It
- * never waits.
+ *              never waits.
  */
 import { beginChange, endChange } from '../../../native-free-shm/sync/memory-order.ts';
 import type { Files } from '../../env/files.ts';

@@ -3,8 +3,8 @@
  * words are in the global area of journal-memory.ts.
  *
  * Invariant 1: a thread that waits for a durable position registers *first* and reads the position *again* afterwards.
- * A group commit stores the positions first and reads the set of waiting threads afterwards. So at least one of the two
- * sees the other's update, and no wake-up is lost (rule "register, then check again").
+ *              A group commit stores the positions first and reads the set of waiting threads afterwards. So at least
+ *              one of the two sees the other's update, and no wake-up is lost (rule "register, then check again").
  */
 
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';

@@ -5,7 +5,7 @@
  * flush (joint-flush.ts).
  *
  * Invariant: everything before the written position survives a kill of the process, because it is in the page cache, as
- * are all other parts of its transactions (rule "consistent cut").
+ *            are all other parts of its transactions (rule "consistent cut").
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import type { Files } from '../../env/files.ts';

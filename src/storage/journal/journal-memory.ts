@@ -15,11 +15,11 @@
  *           reusable   │ in the file, not reused    │ published         │ staged   │ free
  *
  * Invariant 1: synced ≤ durable ≤ written ≤ head. Records between synced and durable are on stable storage only in the
- * commit log. All four positions only increase while the journal is open.
+ *              commit log. All four positions only increase while the journal is open.
  * Invariant 2: all four positions are operation boundaries, so no reader sees an incomplete record or operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
  * Invariant 4: the words of the appender and of the chain are used only under the shard's latch, except headLow and
- * firstPart.
+ *              firstPart.
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
@@ -234,7 +234,9 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   if ((blockBytes & (blockBytes - 1)) !== 0 || blockBytes < 64 || blockBytes > SEGMENT_BYTES)
     throw new RangeError(`the journal block size must be a power of two from 64 to 2^30, got ${blockBytes}`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
-    throw new RangeError(`the journal chain size must be a multiple of the block size and below 2^32, got ${chainBytes}`);
+    throw new RangeError(
+      `the journal chain size must be a multiple of the block size and below 2^32, got ${chainBytes}`,
+    );
   const { firstShard = 0, lanes = 0, hasDurabilityProvider = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`at most ${MAX_LANES} sync lanes are supported, got ${lanes}`);
   const blocks = chainBytes / blockBytes;
@@ -259,7 +261,8 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     words.i32[words.fd] = -1;
     words.f64.fill(NO_PART, words.firstPart, words.firstPart + 2);
     initChain(words);
-    if (hasDurabilityProvider) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+    if (hasDurabilityProvider)
+      setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }

@@ -9,13 +9,13 @@
  *
  * Invariant 1: begin, append and publish neither wait nor run out of pages (rule "nothing fails under a latch").
  * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
- * it atomically (JournalWords.loadHead) and see every byte before the head.
+ *              it atomically (JournalWords.loadHead) and see every byte before the head.
  * Invariant 3: the records of a cross-shard transaction in one shard are a *part*. All parts are published in one
- * epoch, and `firstPart` is stored before the head. So a thread that has loaded a head can determine whether there are
- * parts before it (rule "consistent cut").
+ *              epoch, and `firstPart` is stored before the head. So a thread that has loaded a head can determine
+ *              whether there are parts before it (rule "consistent cut").
  * Invariant 4: after a publication, `unsyncedSince` stays non-zero until a group commit reads the heads. The group
- * commit clears the word *before* it reads the heads; publish reads the word *after* it has stored the head. So at
- * least one of the two sees the other's update.
+ *              commit clears the word *before* it reads the heads; publish reads the word *after* it has stored the
+ *              head. So at least one of the two sees the other's update.
  */
 
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';

@@ -7,7 +7,7 @@
  *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 errno
  *
  * Invariant 1: a lane has at most one task. The thread that holds GLOBAL.round assigns the next task only after it has
- * read the result.
+ *              read the result.
  * Invariant 2: `sync` returns only after all syncs that it started have finished, even if one of them failed.
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';

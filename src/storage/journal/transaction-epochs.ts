@@ -10,7 +10,7 @@
  * before it closed the epoch, regardless of how many enter later.
  *
  * Invariant: a publisher holds all its latches from `enterEpoch` on. So in each journal, all parts of the closed epoch
- * precede all parts of the open epoch.
+ *            precede all parts of the open epoch.
  */
 import { GLOBAL } from './journal-memory.ts';
 

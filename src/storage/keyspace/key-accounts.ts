@@ -11,7 +11,7 @@
  * is being modified. Without rules, the arena charges nothing.
  *
  * Invariant 1: between operations, an account equals the sum of Keyspace.memoryOf over its keys, plus the bytes of its
- * deleted values that are not yet freed.
+ *              deleted values that are not yet freed.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 

@@ -12,10 +12,10 @@
  * shard's latch unless noted otherwise.
  *
  * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was dequeued
- * after its last change.
+ *              after its last change.
  *
  * Invariant 2: anything that would violate invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must
- * then rescan all keys.
+ *              then rescan all keys.
  */
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';

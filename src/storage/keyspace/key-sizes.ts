@@ -9,7 +9,7 @@
  * stored separately from the root words, which each script copies for its undo.
  *
  * Invariant 1: between operations each linked entry of these types is counted once, in the class that
- * EntryBlocks.sizeClassOf returns.
+ *              EntryBlocks.sizeClassOf returns.
  */
 import { TYPE_HASH } from './entry.ts';
 

@@ -13,9 +13,9 @@
  * Invariant 2: a slot without keys has no table.
  */
 
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
-import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
@@ -190,7 +190,8 @@ export class SlotIndex {
       this.table.check(this.root(db, slot));
       if (this.count(db, slot) === 0) throw new Error(`slot ${slot} has an empty table`);
       for (const h of this.entries(db, slot, Number.POSITIVE_INFINITY, 0))
-        if (!entries.delete(h) || this.slotOfEntry(h) !== slot) throw new Error(`slot ${slot} has an entry of another slot or database`);
+        if (!entries.delete(h) || this.slotOfEntry(h) !== slot)
+          throw new Error(`slot ${slot} has an entry of another slot or database`);
     }
     if (entries.size > 0) throw new Error(`${entries.size} keys are missing in the index by slot`);
   }

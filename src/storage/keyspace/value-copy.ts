@@ -3,9 +3,9 @@
  * and `build` adds that chunk to the copy without the latch. Other copies may use the keyspace between two steps.
  */
 
+import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
-import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';

@@ -1,6 +1,7 @@
 /** The shared memory for watches and blocked clients of a shard; interest-table.ts and waiter-queues.ts use it. */
-import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
+
 import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
+import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 
 /** The address space per shard. It is committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;

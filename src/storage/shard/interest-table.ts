@@ -17,10 +17,10 @@
  *
  * Invariant 1: an entry exists if and only if its key has a watch, a waiter or a lock.
  * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest if and only if the shard has a watch or
- * a waiter, respectively.
+ *              a waiter, respectively.
  * Invariant 3: a watch word changes from ticket to ticket + 1 by compare-exchange under the latch of the modified
- * shard, and only the client's own thread stores a new ticket. A thread that holds the latches of all keys that a
- * client watches sees every mark.
+ *              shard, and only the client's own thread stores a new ticket. A thread that holds the latches of all keys
+ *              that a client watches sees every mark.
  */
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';

@@ -3,8 +3,9 @@
  * the memory available to the process rather than on `maxmemory`. That setting can therefore be raised at run time, and
  * every thread has all buffers from the start.
  */
-import { SPARE_SHARE } from '../../../native-free-shm/memory/pool-segments.ts';
+
 import { ownAddressBytes } from '../../../native-free-shm/available-memory.ts';
+import { SPARE_SHARE } from '../../../native-free-shm/memory/pool-segments.ts';
 import type { AddressLimits } from '../../env/address-space.ts';
 
 const MIB = 2 ** 20;

@@ -42,7 +42,8 @@ export function rulesTextOf(process: Int32Array, location: RulesLocation, versio
 
 /** Activates rules of at most RULES_TEXT_BYTES characters (latin1). Call under all latches. */
 export function setRulesText(process: Int32Array, location: RulesLocation, text: string): void {
-  if (text.length > RULES_TEXT_BYTES) throw new Error(`rules must not exceed ${RULES_TEXT_BYTES} bytes, got ${text.length}`);
+  if (text.length > RULES_TEXT_BYTES)
+    throw new Error(`rules must not exceed ${RULES_TEXT_BYTES} bytes, got ${text.length}`);
   beginChange(process, location.version);
   textBytes(process, location).write(text, 'latin1');
   process[location.text] = text.length;

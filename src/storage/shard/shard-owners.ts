@@ -6,7 +6,7 @@
  * copies no data.
  *
  * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher
- * number is retiring.
+ *              number is retiring.
  */
 
 const IN_SERVICE = 0;

@@ -14,11 +14,12 @@
  * A client that blocks on keys of several shards has a request in each of those shards.
  *
  * Invariant 1: a request and its waiters are freed either by the client's own thread, or by the thread that served the
- * request, which reports that it has done so. Any other thread that finds a waiter with a stale ticket only unlinks it
- * from the queue.
+ *              request, which reports that it has done so. Any other thread that finds a waiter with a stale ticket
+ *              only unlinks it from the queue.
  * Invariant 2: INTEREST.waiters is set if and only if some queue of the shard is not empty.
  * Invariant 3: the READY bit of ENTRY_STATE is set while the entry must be served at the end of the operation that
- * holds the latch. The higher bits count the waiters that are also unblocked when the key is removed (kind `group`).
+ *              holds the latch. The higher bits count the waiters that are also unblocked when the key is removed (kind
+ *              `group`).
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';

@@ -166,7 +166,9 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
   try {
     const bytes = checkCommitLog(directory, fix);
     if (bytes > 0 && !fix)
-      return reportFailure(`${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`);
+      return reportFailure(
+        `${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`,
+      );
     const outcome = fix
       ? `${bytes} missing bytes were restored from it, and it was removed`
       : 'all of its data is already in the other files';

@@ -18,7 +18,8 @@ const INDEX_OPTIONS: Readonly<Record<string, string>> = {
 const VECTOR_OPTIONS: Readonly<Record<string, string>> = { data_type: 'TYPE' };
 /** Vector field options that take no value, and follow the counted attribute list in FT.CREATE. */
 const VECTOR_FLAGS = ['INDEXMISSING'];
-const HIDDEN_ALIASES = "any aliases, which the source cannot list (name them with --aliases, or pass --aliases '' if there are none)";
+const HIDDEN_ALIASES =
+  "any aliases, which the source cannot list (name them with --aliases, or pass --aliases '' if there are none)";
 
 const textsOf = (reply: Reply | undefined): string[] => reply?.items.map(({ text }) => text) ?? [];
 

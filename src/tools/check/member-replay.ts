@@ -85,7 +85,8 @@ class MemberFiles {
       location = { path, offset };
       const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
-        if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a shard latch is unexpectedly held during offline replay');
+        if (!applier.apply(bytes, shards, systemClock.wallMs()))
+          throw new Error('a shard latch is unexpectedly held during offline replay');
       } catch (error) {
         if (!(error instanceof HalfAppliedError)) throw error;
         trial.abandon(path, offset, `all records of log entry ${entry.index}, because of ${error.message}`);

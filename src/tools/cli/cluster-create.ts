@@ -111,5 +111,7 @@ async function join(nodes: readonly EmptyNode[], plan: Plan): Promise<void> {
     'does not know all replicas',
     async (link) => (await link.view()).filter(({ master }) => master === null).length === plan.length,
   );
-  await untilEach('does not report cluster_state:ok', async (link) => (await link.runOrThrow('CLUSTER', 'INFO')).includes('cluster_state:ok'));
+  await untilEach('does not report cluster_state:ok', async (link) =>
+    (await link.runOrThrow('CLUSTER', 'INFO')).includes('cluster_state:ok'),
+  );
 }

@@ -51,7 +51,9 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     // At `maxclients`, the server rejects a TLS handshake with this alert, so the server is alive.
     const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
     if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')
-      return isLiveness ? [] : ['refused: The server is rejecting TLS connections, for example because maxclients is reached.'];
+      return isLiveness
+        ? []
+        : ['refused: The server is rejecting TLS connections, for example because maxclients is reached.'];
     // On a Unix socket, a server that rejects the client can close the connection before the command is written. The
     // server is then alive.
     if (code === 'EPIPE' && isLiveness) return [];

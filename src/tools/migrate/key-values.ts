@@ -114,7 +114,8 @@ export class KeyValues {
     for (const [at, { i, error }] of failed.entries())
       values[i] = this.rebuilt(db, keys[i], values[i]!, error, copies[at]);
     for (const [i, value] of values.entries())
-      if (value !== null && withKeyInError(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
+      if (value !== null && withKeyInError(db, keys[i], () => this.isLossy(value)))
+        this.omissions.recordLossy(db, keys[i]);
     return values;
   }
 
@@ -208,7 +209,9 @@ export class KeyValues {
 
   /** Returns the payload that the target can restore. */
   private payloadForTarget(db: number, key: string, { payload }: Value): string {
-    return this.target.isSkein ? payload : withKeyInError(db, key, () => this.inspector.convert(payload, this.target.dialect));
+    return this.target.isSkein
+      ? payload
+      : withKeyInError(db, key, () => this.inspector.convert(payload, this.target.dialect));
   }
 
   private isLossy({ payload }: Value): boolean {

@@ -172,7 +172,9 @@ export class ReplicaTransfer implements Transfer {
         throw new MigrateError(`The target has failed ${MAX_FULL_SYNCS} times to load the data. ${advice}`);
       if (state.get('master_sync_in_progress') === '1' || (await this.isSourceSaving())) activeMs = performance.now();
       if (performance.now() - activeMs > STALL_MS)
-        throw new MigrateError(`The target cannot establish a replication link to the source at ${host}:${port}. ${advice}`);
+        throw new MigrateError(
+          `The target cannot establish a replication link to the source at ${host}:${port}. ${advice}`,
+        );
       const [read, total] = ['read', 'total'].map((what) => Number(state.get(`master_sync_${what}_bytes`) ?? 0));
       showBar('Copying', read, total, 'bytes');
     }

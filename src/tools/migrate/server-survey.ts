@@ -112,7 +112,9 @@ export async function unfitTarget(
       ])
     )[0].kind === 'error'
   )
-    obstacles.push(`The source uses database ${lastDb}, which the target does not have. Increase its "databases" setting.`);
+    obstacles.push(
+      `The source uses database ${lastDb}, which the target does not have. Increase its "databases" setting.`,
+    );
   return obstacles;
 }
 
@@ -187,8 +189,7 @@ export async function notesForOperator(source: Peer, target: Peer, skewMs: numbe
       `The source has cached ${counted(scripts, 'scripts')}. At the target, EVALSHA fails with NOSCRIPT until clients load them again.`,
     );
   const [used, max] = [Number(source.facts.get('used_memory')), Number(target.facts.get('maxmemory'))];
-  if (max > 0 && used > max)
-    notes.push(`The source uses more memory than the target's maxmemory, ${humanBytes(max)}.`);
+  if (max > 0 && used > max) notes.push(`The source uses more memory than the target's maxmemory, ${humanBytes(max)}.`);
   if (skewMs > NOTABLE_SKEW_MS)
     notes.push(
       `The clocks of the servers differ by ${Math.round(skewMs / 1000)} s. Keys will expire that much earlier or later.`,

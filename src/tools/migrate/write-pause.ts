@@ -102,7 +102,9 @@ export class WritePause {
     // This tool's own commands would appear in commandstats, so an empty result means that the server does not count
     // commands.
     if (calls.size === 0)
-      throw new MigrateError('The source does not count its commands (INFO commandstats), so the absence of writes cannot be verified.');
+      throw new MigrateError(
+        'The source does not count its commands (INFO commandstats), so the absence of writes cannot be verified.',
+      );
     const specs = (await source.ask('COMMAND', 'INFO', 'ping', ...calls.keys())).items.slice(1);
     const writes = (blocks: boolean) =>
       [...calls].filter((_, i) => {

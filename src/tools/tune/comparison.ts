@@ -7,7 +7,7 @@ import { IMITATIONS } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
 import type { LoadGenerator, Run } from './load-generator.ts';
 import { runInterleaved } from './rounds.ts';
-import { ask, askInfo, withTimeout, withLink } from './server-questions.ts';
+import { ask, askInfo, withLink, withTimeout } from './server-questions.ts';
 import type { TrialServers } from './trial-servers.ts';
 import type { TrialSettings } from './trial-settings.ts';
 import type { Workload } from './workload.ts';

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import type { Load, LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
-import { askInfo, withTimeout, withLink } from './server-questions.ts';
+import { askInfo, withLink, withTimeout } from './server-questions.ts';
 import { timeAt } from './time-buckets.ts';
 import { sumOf } from './workload.ts';
 
@@ -40,7 +40,10 @@ async function cpuSeconds(targets: readonly LoadTarget[]): Promise<number> {
  * Sends a request to each thread and returns the results. Waits for all replies before throwing, because a late reply
  * would be mistaken for the reply to the next request.
  */
-async function sendToThreads(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
+async function sendToThreads(
+  threads: readonly Worker[],
+  orderOf: (thread: number) => LoadRequest,
+): Promise<ThreadResult[]> {
   const answers = await Promise.all(
     threads.map(async (thread, i) => {
       thread.postMessage(orderOf(i));

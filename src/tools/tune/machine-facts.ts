@@ -117,8 +117,14 @@ export function factLines(facts: MachineFacts): string[] {
 /** Returns one piece of advice for each problem found in `facts`. */
 export function adviceFor(facts: MachineFacts): string[] {
   const advice: [applies: boolean, text: string][] = [
-    [facts.busy > BUSY_MACHINE, 'Other programs are using the CPU. They distort the measurement, and it slows them down.'],
-    [facts.governor === 'powersave', 'The powersave governor makes cores wake up slowly. Try: cpupower frequency-set -g performance'],
+    [
+      facts.busy > BUSY_MACHINE,
+      'Other programs are using the CPU. They distort the measurement, and it slows them down.',
+    ],
+    [
+      facts.governor === 'powersave',
+      'The powersave governor makes cores wake up slowly. Try: cpupower frequency-set -g performance',
+    ],
     [
       facts.hugePages === 'never',
       'Huge pages speed up large data sets, and Skein does not fork. Try: echo madvise > /sys/kernel/mm/transparent_hugepage/enabled',

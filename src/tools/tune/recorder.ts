@@ -10,7 +10,7 @@ import { RequestTemplate } from './request-templates.ts';
 import { ask, type InfoFields, infoFields, type ServerAccess, withServer } from './server-questions.ts';
 import { type Observation, watch } from './server-watch.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
-import { MAX, sumOf, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
+import { DEFAULT_WORKLOAD, MAX, sumOf, type Workload } from './workload.ts';
 
 /** The minimum share of the traffic for a key to count as hot. Smaller shares are within the sampling error. */
 const HOT_KEY_SHARE = 0.01;

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
-import { checkWorkload, sharesText, sumOf, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
+import { checkWorkload, DEFAULT_WORKLOAD, sharesText, sumOf, type Workload } from './workload.ts';
 
 const FORMAT = 'skein-workload 1';
 const HOT_KEYS_UNKNOWN =
@@ -56,6 +56,7 @@ export function gapsOf({ workload, notImitated, hotKeysUnknown }: Recording): st
   gaps.push(`Cannot imitate: ${sharesText(notImitated, total)}.`);
   if (Object.keys(notImitated).some((name) => /^(eval|fcall|exec)/.test(name)))
     gaps.push('The commands inside scripts and transactions are sent as plain commands, in a pipeline.');
-  if (missing > total / 5) gaps.push('These commands are a large part of your load, so check the result with your application.');
+  if (missing > total / 5)
+    gaps.push('These commands are a large part of your load, so check the result with your application.');
   return gaps;
 }

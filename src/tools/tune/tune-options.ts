@@ -8,12 +8,12 @@ import {
   type Choices,
   DURABILITIES,
   type Durability,
+  defaultChoices,
   MAX_SHARDS,
   MAX_WORKERS,
-  defaultChoices,
 } from './trial-settings.ts';
 import { GOALS } from './verdict.ts';
-import { checkWorkload, MAX, SLOT_USES, DEFAULT_WORKLOAD, type Workload } from './workload.ts';
+import { checkWorkload, DEFAULT_WORKLOAD, MAX, SLOT_USES, type Workload } from './workload.ts';
 
 /** Connection options, with the same meaning as in `skein cli`. */
 const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];

@@ -3,7 +3,7 @@ import type { ServerLink } from '../cli/server-link.ts';
 import { CREATORS, valuesIn } from './imitations.ts';
 import type { LoadTarget } from './load-clients.ts';
 import { keyGroups, kindsOf, RequestTemplate } from './request-templates.ts';
-import { withTimeout, withLink } from './server-questions.ts';
+import { withLink, withTimeout } from './server-questions.ts';
 import { sumOf, type Workload } from './workload.ts';
 
 const BATCH_BYTES = 1 << 20;

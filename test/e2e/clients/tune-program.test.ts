@@ -48,7 +48,9 @@ test('measures a saved workload, and a server starts with the suggested config',
   expect(text).toMatch(/LPUSH 75 %, RPOP 25 %.* 3 clients.*a sync takes/s);
   expect(text.match(/^ +[12] +2 +slot +auto +always +[\d,.]+\*?( +\d+\.\d\d){3} /gm)?.length).toBeGreaterThanOrEqual(2);
   expect(text).toContain('Skipped for lack of time');
-  expect(text).toMatch(/The (limit|server) is .*Cores: \d\.\d used by the server.*Shard locks: 1\.0 commands per acquisition/s);
+  expect(text).toMatch(
+    /The (limit|server) is .*Cores: \d\.\d used by the server.*Shard locks: 1\.0 commands per acquisition/s,
+  );
   rmSync(join(directory, 'load.json'));
   expectUntouched();
   const config = text.split('For the configuration file\n')[1];

@@ -68,7 +68,8 @@ describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
     readdirSync(join(directory, 'appendonlydir'))
       .filter((name) => name.startsWith('appendonly'))
       .map(
-        (name) => `${name} ${withoutGuardLine(readFileSync(join(directory, 'appendonlydir', name))).toString('latin1')}`,
+        (name) =>
+          `${name} ${withoutGuardLine(readFileSync(join(directory, 'appendonlydir', name))).toString('latin1')}`,
       );
 
   test.each(EVERY_PHASE ? PHASES : PHASES.filter((_, i) => i % 3 === 1))('%s', async (_, plant) => {

@@ -35,7 +35,9 @@ function start(options: Options): Promise<ServerProcess> {
 }
 
 async function becomesUnready(server: ServerProcess, reason: string): Promise<void> {
-  await waitUntil('the line in the log', () => server.log().includes('was removed or replaced while the server was running'));
+  await waitUntil('the line in the log', () =>
+    server.log().includes('was removed or replaced while the server was running'),
+  );
   await waitUntil(reason, async () => String(await ask(server, 'INFO', 'health')).includes(reason));
 }
 

@@ -230,7 +230,9 @@ describeWith(['prlimit'], 'under a limit', () => {
     const client = await server.connect();
     await client.must('SET', 'k', 'v');
     allowMore(server, 40 * MIB);
-    expect(errorOf(await client.call('CONFIG', 'SET', 'appendonly', 'yes'))).toMatch(/no memory for the AOF writer thread/);
+    expect(errorOf(await client.call('CONFIG', 'SET', 'appendonly', 'yes'))).toMatch(
+      /no memory for the AOF writer thread/,
+    );
     expect(await infoNumber(client, 'aof_enabled')).toBe(0);
     allowMore(server, Infinity);
     await client.must('CONFIG', 'SET', 'appendonly', 'yes');

@@ -19,7 +19,9 @@ describeSkein('a server that cannot start itself again', () => {
     // Set execPath to a directory. It passes the check for execute permission, so the execve call itself fails.
     const nodeOptions = ['--import', 'data:text/javascript,process.execPath="/"'];
     const server = await servers.start({ command, nodeOptions, startsOver: true });
-    expect(server.log()).toMatch(/Skein could not re-execute itself and continues without its startup tuning: .*EACCES/);
+    expect(server.log()).toMatch(
+      /Skein could not re-execute itself and continues without its startup tuning: .*EACCES/,
+    );
     expect(await (await server.connect()).call('PING')).toBe('PONG');
   });
 });

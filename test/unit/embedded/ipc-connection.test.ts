@@ -7,7 +7,10 @@ test('a wire that cannot allocate memory for a reply closes and notifies its lis
   // Like a stream of ServerLink, this stream emits no 'close' event after its own destroy().
   const stream = new PassThrough({ emitClose: false });
   const closedAtChange: boolean[] = [];
-  const wire = new IpcConnection(stream, { onPush: () => false, onChange: () => void closedAtChange.push(wire.isClosed) });
+  const wire = new IpcConnection(stream, {
+    onPush: () => false,
+    onChange: () => void closedAtChange.push(wire.isClosed),
+  });
   stream.emit('data', Buffer.from('$5\r\nhe'));
   const add = vi.spyOn(ReplySplitter.prototype, 'add').mockImplementation(() => {
     throw new RangeError('Array buffer allocation failed');

@@ -3,7 +3,7 @@
  * each copy applies only to that journal's shard.
  *
  * Invariant 1: the records of an operation become visible together, after all of them are written
- * (rule "closed records").
+ *              (rule "closed records").
  */
 
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';

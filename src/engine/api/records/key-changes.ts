@@ -3,7 +3,7 @@
  * publishes its records (rule "replies wait for their keys"). There is one instance per thread.
  *
  * Invariant 1: if an operation has records in a shard but has reported no key there, the records count as a change to
- * all keys of that shard.
+ *              all keys of that shard.
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';

@@ -6,7 +6,7 @@ import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
-import { isStockPayload, mayBeForeign, convertToDialect } from './dialect-records.ts';
+import { convertToDialect, isStockPayload, mayBeForeign } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { StagedRecords } from './staged-records.ts';

@@ -11,8 +11,8 @@
  *              reused.
  */
 
-import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import { newArray, newBuffer, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
+import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';

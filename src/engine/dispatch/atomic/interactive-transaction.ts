@@ -19,7 +19,7 @@ import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
-import { type GateFacts, validateRequest, refuseByState } from '../gate.ts';
+import { type GateFacts, refuseByState, validateRequest } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';

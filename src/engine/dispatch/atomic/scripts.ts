@@ -292,7 +292,12 @@ export class Scripts implements ScriptHost {
     });
   }
 
-  private checkHeader(sha: string, header: ScriptHeader | string, keys: number, readsOnly: boolean): ScriptCall | string {
+  private checkHeader(
+    sha: string,
+    header: ScriptHeader | string,
+    keys: number,
+    readsOnly: boolean,
+  ): ScriptCall | string {
     if (typeof header === 'string') return header;
     if (!header.exists) {
       const staleRefusal = refuseStale(0, this.stateBits());

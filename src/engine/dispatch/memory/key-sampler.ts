@@ -77,7 +77,8 @@ export class KeySampler {
       const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
       if (keys === 0) continue;
       const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
-      const count = hasRules || this.hasSeenProtectedKey ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
+      const count =
+        hasRules || this.hasSeenProtectedKey ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
       if (count > 0) this.missed = 0;
       found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
       this.load(ks, count);

@@ -20,8 +20,7 @@ import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/sess
 import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
 
-export const ENDED =
-  'SNAPSHOT The snapshot has ended: it exceeded snapshot-memory, or the data set was reloaded';
+export const ENDED = 'SNAPSHOT The snapshot has ended: it exceeded snapshot-memory, or the data set was reloaded';
 /** The number of copy steps that run immediately. A value that needs more steps is copied between commands. */
 const STEPS_AT_ONCE = 8;
 const VERSIONS_PER_STEP = 64;

@@ -21,7 +21,8 @@ import { mayWriteSomeKey } from '../../api/session/permission.ts';
 import type { Session } from '../../api/session/session.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 
-export const NO_SESSION = 'NOSESSION The session has expired or was never started. A session starts with sequence number 1';
+export const NO_SESSION =
+  'NOSESSION The session has expired or was never started. A session starts with sequence number 1';
 const OLD_NUMBER = 'OLDSEQ The session has already executed a request with a higher sequence number';
 const OTHER_REQUEST = 'SEQCONFLICT The session has already executed a different request with this sequence number';
 const OTHER_PROTOCOL = 'NOREPLY The request was executed, but its reply is stored in the other RESP version';

@@ -10,12 +10,12 @@ import { closeLink } from './link-maintenance.ts';
 import { startManualFailover } from './manual-failover.ts';
 import { FORGET_SECONDS, forget, removePeer, startHandshake } from './membership.ts';
 import {
-  resetRoleState,
   assignSlots,
   bumpEpoch,
   makeMaster,
   makeReplica,
   replaceMaster,
+  resetRoleState,
   setOwnEpoch,
 } from './node-roles.ts';
 import { addSlots, adoptSlots, deleteSlots, flushSlots, setSlot, takeSlots } from './ownership-commands.ts';
@@ -100,7 +100,8 @@ function failOver(state: BusState, mode: 'default' | 'force' | 'takeover'): stri
   const { isMaster, master } = state.myself;
   if (isMaster) return 'You should send CLUSTER FAILOVER to a replica';
   if (master === null) return "I'm a replica but my master is unknown to me";
-  if (state.facts.hasApplyError) return 'This replica is missing writes from its master: see master_apply_error in INFO';
+  if (state.facts.hasApplyError)
+    return 'This replica is missing writes from its master: see master_apply_error in INFO';
   if (mode === 'default' && (master.health === 'failed' || !master.dialled?.isUp))
     return 'Master is down or failed, please use CLUSTER FAILOVER FORCE';
   if (mode === 'takeover') {

@@ -10,13 +10,13 @@ import { runElection } from './elections.ts';
 import { suspectIfSilent, updateClusterState } from './failure-detection.ts';
 import { onPacket, recordOffset } from './incoming-packets.ts';
 import { sameAddress } from './known-node.ts';
-import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, maintainLink } from './link-maintenance.ts';
-import { isCatchingUp, onPaused, checkManualFailover } from './manual-failover.ts';
+import { answerOwedPings, maintainLink, onLinkDown, onLinkUp, sendExtraPing } from './link-maintenance.ts';
+import { checkManualFailover, isCatchingUp, onPaused } from './manual-failover.ts';
 import { expireBlacklist, isHandshakeOverdue, removePeer } from './membership.ts';
-import { broadcast, headerOf, broadcastPong } from './outgoing-packets.ts';
+import { broadcast, broadcastPong, headerOf } from './outgoing-packets.ts';
 import type { Publication } from './packet.ts';
 import { checkReplicaMigration } from './replica-migration.ts';
-import { answer, onSaved, emitLocalOutputs, startSave } from './step-results.ts';
+import { answer, emitLocalOutputs, onSaved, startSave } from './step-results.ts';
 
 export type { BusState };
 

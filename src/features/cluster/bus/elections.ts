@@ -6,7 +6,7 @@ import type { BusState, Election } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
 import { isManualFailoverReady } from './manual-failover.ts';
 import { replaceMaster } from './node-roles.ts';
-import { broadcast, headerOf, broadcastPong, sendTo } from './outgoing-packets.ts';
+import { broadcast, broadcastPong, headerOf, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { newerOwners } from './slot-claims.ts';
 

@@ -1,6 +1,15 @@
 /** Encodes and decodes the body of PING, PONG and MEET packets: gossip entries, followed by ping extensions. */
 import type { Extensions, Gossip } from './packet.ts';
-import { assertWellFormed, ID_BYTES, readAddress, readId, readLong, readName, writeAddress, writeLong } from './packet-fields.ts';
+import {
+  assertWellFormed,
+  ID_BYTES,
+  readAddress,
+  readId,
+  readLong,
+  readName,
+  writeAddress,
+  writeLong,
+} from './packet-fields.ts';
 
 export const GOSSIP_BYTES = 104;
 const AT = { pingSent: 40, pongReceived: 44, ip: 48, mainPort: 94, busPort: 96, flags: 98, otherPort: 100 };

@@ -5,7 +5,15 @@ import { onFailPacket, recordPong } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { answerPing, bindAccepted, closeLink } from './link-maintenance.ts';
 import { onPauseRequest, recordFinalOffset } from './manual-failover.ts';
-import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, updateNodeAddress, onMeetFromUnknownNode } from './membership.ts';
+import {
+  addressOf,
+  identify,
+  learnDetails,
+  learnGossip,
+  learnOwnIp,
+  onMeetFromUnknownNode,
+  updateNodeAddress,
+} from './membership.ts';
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { BusState } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
-import { headerOf, broadcastPong, sendTo } from './outgoing-packets.ts';
+import { broadcastPong, headerOf, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 
 /**

@@ -5,8 +5,8 @@
 import { decodeExtensions, decodeGossip, encodeExtensions, encodeGossip, GOSSIP_BYTES } from './heartbeat-codec.ts';
 import { FLAG, type Header, type Heartbeat, PACKET_TYPES, type Packet } from './packet.ts';
 import {
-  BITMAP_BYTES,
   assertWellFormed,
+  BITMAP_BYTES,
   ID_BYTES,
   MalformedPacket,
   readAddress,

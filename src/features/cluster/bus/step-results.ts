@@ -1,5 +1,5 @@
 /** Turns the changes of a step into outputs, in a safe order (rule "save before you claim"). */
-import type { BusState, Grant, DeferredOutput } from './bus-state.ts';
+import type { BusState, DeferredOutput, Grant } from './bus-state.ts';
 import type { BusReply } from './bus-types.ts';
 import { configOf, viewOf } from './bus-view.ts';
 import { requestVotes, sendVote } from './elections.ts';

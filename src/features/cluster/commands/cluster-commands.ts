@@ -21,13 +21,13 @@ import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } fro
 import { readOnly, readWrite } from '../../raft/commands/read-choice.ts';
 import { MIGRATION_COMMANDS } from '../slot-migration/migration-commands.ts';
 import {
-  parseConfigEpoch,
-  parseFailover,
-  parseMeet,
-  nodeIdParser,
   type BusRequestParser,
   busRequestHandler,
   noArgumentParser,
+  nodeIdParser,
+  parseConfigEpoch,
+  parseFailover,
+  parseMeet,
   parseReset,
   parseSetSlot,
   slotListParser,
@@ -159,7 +159,11 @@ function change(
   { ofRaft, ...details }: Partial<CommandSpec> & { ofRaft?: RaftHandler } = {},
 ): CommandSpec {
   const otherwise = ofRaft === undefined ? unsupported(name) : withRaft(ofRaft, unsupported(name));
-  const usual = { summary, complexity: 'O(N) for N nodes and slots', session: withBus(busRequestHandler(parse), otherwise) };
+  const usual = {
+    summary,
+    complexity: 'O(N) for N nodes and slots',
+    session: withBus(busRequestHandler(parse), otherwise),
+  };
   return command(name, '3.0.0', arity, ['admin', 'stale', 'no_async_loading'], [], { ...usual, ...details });
 }
 
@@ -169,12 +173,26 @@ const SLOT_STATES = ['importing', 'migrating', 'node'].map((name) => ({ ...text(
 
 const OF_BUS: CommandSpec[] = [
   change('addslots', -3, 'Assigns unassigned slots to this node.', slotListParser('addslots', 1), OF_SLOTS),
-  change('addslotsrange', -4, 'Assigns ranges of unassigned slots to this node.', slotListParser('addslots', 2), OF_RANGES),
-  change('bumpepoch', 2, 'Gives this node the highest config epoch.', noArgumentParser('bumpepoch'), { tips: NONDETERMINISTIC }),
-  change('count-failure-reports', 3, 'Counts the failure reports about a node.', nodeIdParser('count-failure-reports'), {
-    ...OF_NODE,
+  change(
+    'addslotsrange',
+    -4,
+    'Assigns ranges of unassigned slots to this node.',
+    slotListParser('addslots', 2),
+    OF_RANGES,
+  ),
+  change('bumpepoch', 2, 'Gives this node the highest config epoch.', noArgumentParser('bumpepoch'), {
     tips: NONDETERMINISTIC,
   }),
+  change(
+    'count-failure-reports',
+    3,
+    'Counts the failure reports about a node.',
+    nodeIdParser('count-failure-reports'),
+    {
+      ...OF_NODE,
+      tips: NONDETERMINISTIC,
+    },
+  ),
   change('delslots', -3, 'Marks slots as unassigned.', slotListParser('delslots', 1), OF_SLOTS),
   change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotListParser('delslots', 2), OF_RANGES),
   change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
@@ -197,7 +215,9 @@ const OF_BUS: CommandSpec[] = [
     flags: ['admin', 'noscript', 'stale'],
   }),
   change('saveconfig', 2, 'Writes the state of the cluster to its file.', noArgumentParser('saveconfig')),
-  change('set-config-epoch', 3, 'Sets the config epoch of a new node.', parseConfigEpoch, { arguments: [integer('config-epoch')] }),
+  change('set-config-epoch', 3, 'Sets the config epoch of a new node.', parseConfigEpoch, {
+    arguments: [integer('config-epoch')],
+  }),
   change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
     arguments: [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))],
   }),

@@ -11,7 +11,7 @@
  * proceeds shard by shard.
  *
  * Invariant: slots are visited in ascending order, as in Valkey, so a cursor can be passed between Skein and Valkey
- * nodes.
+ *            nodes.
  */
 
 import { replyKey } from '../../../commands/generic/keys-scan.ts';

@@ -6,7 +6,7 @@
  *
  * Invariant 1: a node is never removed, and keeps its ID.
  * Invariant 2: a node that owned slots at startup always owns some, so it appears in every map. Only these nodes count
- * keys.
+ *              keys.
  */
 import type { NodeShare, SlotRange, Topology, TopologyNode } from '../../../storage/shard/topology.ts';
 

@@ -28,7 +28,9 @@ export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
   if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports cannot be used together';
-  return isPort(busPort(settings)) ? null : 'The port is too high for the default cluster bus port (port + 10000). Set cluster-port.';
+  return isPort(busPort(settings))
+    ? null
+    : 'The port is too high for the default cluster bus port (port + 10000). Set cluster-port.';
 }
 
 /**

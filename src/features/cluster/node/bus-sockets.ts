@@ -9,7 +9,7 @@ import { PACKET_TYPES, type Packet } from '../bus/packet.ts';
 import { decodePacket, encodePacket } from '../bus/packet-codec.ts';
 import type { BusStats, LinkReport } from '../bus-status.ts';
 import { isPort, openBusWarning } from './bus-settings.ts';
-import { PacketSocket, MAX_UNIDENTIFIED_BYTES } from './packet-socket.ts';
+import { MAX_UNIDENTIFIED_BYTES, PacketSocket } from './packet-socket.ts';
 
 /**
  * Limit on inbound links from unknown nodes, so that they cannot exhaust the file descriptors. The oldest link is
@@ -74,7 +74,10 @@ export class BusSockets {
     try {
       this.transport = transportOf(this.owner.settings);
     } catch (error) {
-      this.owner.log('warning', `The cluster bus cannot load the new TLS settings and keeps the old ones: ${(error as Error).message}`);
+      this.owner.log(
+        'warning',
+        `The cluster bus cannot load the new TLS settings and keeps the old ones: ${(error as Error).message}`,
+      );
     }
   }
 
@@ -127,7 +130,8 @@ export class BusSockets {
 
   private checkUnidentifiedLink(link: LinkId): void {
     if (this.owner.peerOf(link) !== null) this.unidentifiedLinks.delete(link);
-    else if (this.links.get(link)!.socket.writableLength > MAX_UNIDENTIFIED_BYTES) this.drop(link, 'the peer is not reading its replies');
+    else if (this.links.get(link)!.socket.writableLength > MAX_UNIDENTIFIED_BYTES)
+      this.drop(link, 'the peer is not reading its replies');
   }
 
   send(links: readonly LinkId[], packet: Packet): void {

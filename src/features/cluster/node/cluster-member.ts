@@ -2,7 +2,7 @@
  * Cluster mode on the acceptor: starts the cluster thread, forwards commands to it, and executes its local outputs.
  *
  * Invariant: outputs are executed sequentially. So a role change happens between the correct two slot tables, and a
- * reply is sent only after the command's effects are applied.
+ *            reply is sent only after the command's effects are applied.
  */
 
 import { basename, dirname, resolve } from 'node:path';
@@ -32,8 +32,8 @@ import type {
   NumberedCommand,
   ToClusterThread,
 } from './cluster-thread-messages.ts';
-import { readNodesFile } from './nodes-file.ts';
 import { commandOf, dependsOnKeys, slotsAtRisk } from './key-preconditions.ts';
+import { readNodesFile } from './nodes-file.ts';
 
 const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
 

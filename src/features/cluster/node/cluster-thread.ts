@@ -102,7 +102,8 @@ export class ClusterThread implements SocketOwner {
     });
     this.messages.listen(
       (publication) => this.publish(publication),
-      () => this.log('warning', 'Clients publish faster than the cluster bus can send: other nodes have missed messages'),
+      () =>
+        this.log('warning', 'Clients publish faster than the cluster bus can send: other nodes have missed messages'),
     );
     this.tick();
   }

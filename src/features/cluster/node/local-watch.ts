@@ -81,7 +81,8 @@ export class LocalWatch {
     this.stalls.check(uptimeMs);
     this.acceptorStalls.check(uptimeMs);
     const stall = this.describeStall(isLoading);
-    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node sends nothing on the cluster bus until it recovers.`);
+    if (stall !== null && !this.isStuck)
+      this.warn(`${stall}. This node sends nothing on the cluster bus until it recovers.`);
     this.isStuck = stall !== null;
   }
 

@@ -1,7 +1,7 @@
 /** Reassembles the chunks that the source node sends into complete records. */
 
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';

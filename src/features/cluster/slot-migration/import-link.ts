@@ -4,7 +4,7 @@
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { RespLink, RespLinkError, type CommandArguments } from '../../../server/net/outgoing/resp-link.ts';
+import { type CommandArguments, RespLink, RespLinkError } from '../../../server/net/outgoing/resp-link.ts';
 import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';

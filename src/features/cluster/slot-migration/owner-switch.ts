@@ -74,7 +74,8 @@ export class OwnerSwitch {
   }
 
   private async askTarget(): Promise<void> {
-    if (this.link === null) this.errorText = 'A restart or a failover of the source has interrupted the ownership transfer';
+    if (this.link === null)
+      this.errorText = 'A restart or a failover of the source has interrupted the ownership transfer';
     else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.maxEpoch]));
     for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
@@ -101,7 +102,9 @@ export class OwnerSwitch {
     const { host, settings } = this.acceptor;
     for (let aliveMs = host.clock.uptimeMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
       if (this.isRefused)
-        throw new MigrationError(this.errorText ?? 'The slot claim of the target was overridden by a newer config epoch');
+        throw new MigrationError(
+          this.errorText ?? 'The slot claim of the target was overridden by a newer config epoch',
+        );
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.uptimeMs();
       // The target has failed. Wait one node timeout before overriding its claim: within that time, any node that

@@ -4,8 +4,8 @@
  * omitted, because no client sees the target's keys before the ownership switch.
  */
 
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { joinBuffers, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';

@@ -71,7 +71,8 @@ export class SlotImport extends MigrationJob {
   private isOver(): boolean {
     const { settings, clientRecords } = this.acceptor;
     if (clientRecords.read(this.client.record)?.id !== this.client.id) this.stop('Connection lost to source');
-    if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('Timeout waiting for the source (repl-timeout)');
+    if (this.silentMs > settings.number('repl-timeout') * 1000)
+      this.stop('Timeout waiting for the source (repl-timeout)');
     if (this.errorText !== null || this.isConfirmed) return true;
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
     if (!ownsAny(this.view.nodes[0], this.slots)) return true;

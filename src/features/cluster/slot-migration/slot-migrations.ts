@@ -216,7 +216,8 @@ export class SlotMigrations {
     const slots = normalize(plan.slots);
     this.checkIdentity(plan);
     // A source runs only one export of a slot at a time, so a new BEGIN means that it has abandoned the earlier import.
-    for (const job of this.jobsIn(slots)) if (job.plan.source === plan.source) job.stop('The source has restarted the migration');
+    for (const job of this.jobsIn(slots))
+      if (job.plan.source === plan.source) job.stop('The source has restarted the migration');
     await this.awaitEnds(this.jobsIn(slots).filter((job) => !job.canStop));
     this.checkRole();
     const source = nodeOf(this.view, plan.source);

@@ -40,7 +40,8 @@ export class SlotSnapshot {
     const cut = await snapshots.cut(recordRoots, null, shards).catch((error: Error) => {
       throw 'syscall' in error ? new MigrationError(`The snapshot cannot begin: ${error.message}`) : error;
     });
-    if (cut === null) throw new MigrationError('The snapshot cannot begin: this node is loading, shutting down, or a replica');
+    if (cut === null)
+      throw new MigrationError('The snapshot cannot begin: this node is loading, shutting down, or a replica');
     return new SlotSnapshot(acceptor, { ...cut, roots }, shards);
   }
 
@@ -63,7 +64,10 @@ export class SlotSnapshot {
    */
   read(to: Buffer): Buffer | null {
     const bytes = this.pipe.read(READER, to);
-    if (bytes === PIPE.gone) throw new MigrationError('The target reads the snapshot so slowly that writes would be blocked (snapshot-memory)');
+    if (bytes === PIPE.gone)
+      throw new MigrationError(
+        'The target reads the snapshot so slowly that writes would be blocked (snapshot-memory)',
+      );
     if (this.result?.errorText) throw new MigrationError(`The snapshot is not complete: ${this.result.errorText}`);
     return bytes === PIPE.ended ? null : to.subarray(0, bytes);
   }

@@ -150,7 +150,8 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   const add = (field: string, name: string, type: 'gauge' | 'counter', divisor = 1): void => {
     const text = fields.get(field);
     // Skip fields that INFO omits in the server's current state.
-    if (text !== undefined) metrics.single(name, type, `The INFO field ${field}.`, (WORDS[text] ?? Number(text)) / divisor);
+    if (text !== undefined)
+      metrics.single(name, type, `The INFO field ${field}.`, (WORDS[text] ?? Number(text)) / divisor);
   };
   for (const name of SAME_NAME) add(name, `redis_${name}`, 'gauge');
   for (const [field, name] of GAUGES) add(field, `redis_${name}`, 'gauge');

@@ -53,7 +53,12 @@ function addDiskMetrics(metrics: MetricText, server: ServerContext): void {
   const waits = server.diskWaits.all();
   const add = (name: string, type: 'gauge' | 'counter', help: string, value: (one: DiskWaitStats) => number): void =>
     metrics.each(`skein_disk_${name}`, type, help, waits, ({ cause }) => ({ cause }), value);
-  add('slow', 'gauge', 'Whether the disk is considered slow for the operation in the cause label.', ({ isSlow }) => +isSlow);
+  add(
+    'slow',
+    'gauge',
+    'Whether the disk is considered slow for the operation in the cause label.',
+    ({ isSlow }) => +isSlow,
+  );
   add('wait_seconds_total', 'counter', 'Total duration of completed disk waits.', ({ totalMs }) => totalMs / 1000);
   add('slow_waits_total', 'counter', 'Number of disk waits that were slow.', ({ slowWaits }) => slowWaits);
   add('current_wait_seconds', 'gauge', 'Age of the oldest disk wait in progress.', ({ currentMs }) => currentMs / 1000);
@@ -68,15 +73,30 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
     metrics.each(`skein_worker_${name}`, type, help, workers, byWorker, value);
   worker('clients', 'gauge', 'Client connections served by the worker.', ({ clients }) => clients);
   worker('commands_total', 'counter', 'Commands that the worker has run.', ({ commands }) => commands);
-  worker('busy_seconds_total', 'counter', 'Time for which the event loop of the worker was busy.', ({ busyMs }) => busyMs / 1000);
+  worker(
+    'busy_seconds_total',
+    'counter',
+    'Time for which the event loop of the worker was busy.',
+    ({ busyMs }) => busyMs / 1000,
+  );
 
   const shards = Array.from(server.spaces.keys(), (shard) => ({ shard, ...shardStats(server, shard) }));
   const shard = (name: string, type: 'gauge' | 'counter', help: string, value: (one: ShardStats) => number): void =>
     metrics.each(`skein_shard_${name}`, type, help, shards, ({ shard }) => ({ shard }), value);
   shard('keys', 'gauge', 'Number of keys in the shard.', ({ keys }) => keys);
   shard('memory_bytes', 'gauge', 'Memory used by the data in the shard.', ({ bytes }) => bytes);
-  shard('busy_seconds_total', 'counter', 'Estimated execution time of commands on the shard.', ({ busyMicros }) => busyMicros / 1e6);
-  shard('latch_waits_total', 'counter', 'Commands that waited for the lock of the shard.', ({ latchWaits }) => latchWaits);
+  shard(
+    'busy_seconds_total',
+    'counter',
+    'Estimated execution time of commands on the shard.',
+    ({ busyMicros }) => busyMicros / 1e6,
+  );
+  shard(
+    'latch_waits_total',
+    'counter',
+    'Commands that waited for the lock of the shard.',
+    ({ latchWaits }) => latchWaits,
+  );
   shard('journal_unwritten_bytes', 'gauge', 'AOF bytes of the shard not yet written to the file.', (one) => {
     return one.journalHead - one.journalWritten;
   });
@@ -88,7 +108,12 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
   metrics.begin('skein_shard_fsync_policy', 'gauge', 'The fsync policy of the shard, as a label.');
   for (const one of shards) metrics.sample('skein_shard_fsync_policy', { shard: one.shard, policy: one.fsync }, 1);
   const { snapshotMemory, counters } = server;
-  metrics.single('skein_snapshot_memory_limit_bytes', 'gauge', 'Memory limit for snapshots (the snapshot-memory setting).', snapshotMemory.boundBytes());
+  metrics.single(
+    'skein_snapshot_memory_limit_bytes',
+    'gauge',
+    'Memory limit for snapshots (the snapshot-memory setting).',
+    snapshotMemory.boundBytes(),
+  );
   const waited = counters.sum('throttledWrites');
   metrics.single('skein_snapshot_throttled_writes_total', 'counter', 'Writes that waited for a snapshot.', waited);
 }

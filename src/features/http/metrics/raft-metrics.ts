@@ -12,7 +12,11 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   const gauge = (name: string, help: string, value: (region: SharedRegionState) => number): void =>
     metrics.each(`skein_raft_${name}`, 'gauge', help, regions, ({ number }) => ({ region: number }), value);
   gauge('is_leader', 'Whether this node is the leader of the region.', ({ mode }) => +(mode >= MODE.paused));
-  gauge('has_leader', 'Whether the region has a leader known to this node.', ({ status }) => +(status[STATUS.leader] !== NOBODY));
+  gauge(
+    'has_leader',
+    'Whether the region has a leader known to this node.',
+    ({ status }) => +(status[STATUS.leader] !== NOBODY),
+  );
   gauge('term', 'The current Raft term, which increases with each election.', ({ status }) => status[STATUS.term]);
   gauge('commit_index', 'Index of the last committed log entry.', ({ status }) => status[STATUS.committed]);
   gauge('applied_index', 'Index of the last log entry applied to the data.', ({ status }) => status[STATUS.applied]);

@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
-import { parsePathWithBudget, LEGACY_ROOT } from '../path/parse-path.ts';
+import { LEGACY_ROOT, parsePathWithBudget } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { allMatches } from '../path/select-values.ts';
 import { ChangePlan } from '../store/change-plan.ts';

@@ -9,7 +9,7 @@
  *   chunk        a text block. Array: `1,2,`  Object: `"a":1,"b":2,`  String: a fragment of the content, whose elements are the decoded bytes
  *
  * Invariant 1: compact text never contains the byte 0x01, and a reference contains no JSON syntax character. A scanner
- * therefore skips a reference like a number.
+ *              therefore skips a reference like a number.
  * Invariant 2: a node has at least one chunk. A chunk can be empty only if it is the node's only chunk.
  * Invariant 3: an update never moves a node, so each text block can be rewritten independently.
  */

@@ -6,8 +6,8 @@
  * All edits refer to the original document. An edit inside a value that is itself replaced or removed has no effect.
  */
 
-import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
@@ -25,7 +25,7 @@ import {
 } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
-import { type Documents, documentsOf, ENCODING, type Chunk, TYPE_JSON } from './documents.ts';
+import { type Chunk, type Documents, documentsOf, ENCODING, TYPE_JSON } from './documents.ts';
 import { ByteCount, type JsonValue, type Place } from './json-value.ts';
 import { type MemoryNeed, maxChunks } from './memory-need.ts';
 import { Packer } from './packing.ts';

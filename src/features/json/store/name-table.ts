@@ -106,7 +106,8 @@ export class NameTables {
     const slots = blocks.word(node, NODE.slots);
     let gap = homeOf(hash, slots);
     for (; blocks.word(table, gap * 2) !== hash || blocks.word(table, gap * 2 + 1) !== id; gap = (gap + 1) % slots)
-      if (blocks.word(table, gap * 2 + 1) === 0) throw new Error('a member name to remove is missing from the name table of its JSON object');
+      if (blocks.word(table, gap * 2 + 1) === 0)
+        throw new Error('a member name to remove is missing from the name table of its JSON object');
     for (let slot = (gap + 1) % slots; blocks.word(table, slot * 2 + 1) !== 0; slot = (slot + 1) % slots) {
       const other = blocks.word(table, slot * 2);
       if ((slot - homeOf(other, slots) + slots) % slots < (slot - gap + slots) % slots) continue;

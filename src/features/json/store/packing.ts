@@ -2,7 +2,7 @@
  * Splits long compact text into nodes and chunks. The input lies outside the arena and may already contain references.
  *
  * Invariant 1: a chunk ends right after the reference to a new node, and is stored before that node is filled. At every
- * yield, all allocated blocks are therefore reachable from the root, and an abandoned build can be freed.
+ *              yield, all allocated blocks are therefore reachable from the root, and an abandoned build can be freed.
  */
 
 import { runToEnd } from '../../../env/pauses.ts';
@@ -19,7 +19,7 @@ import {
 } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
-import type { Documents, Chunk } from './documents.ts';
+import type { Chunk, Documents } from './documents.ts';
 
 /** The memory to reserve for a new node and for a chunk's header. */
 const BYTES_PER_LEVEL = 256;

@@ -127,7 +127,8 @@ class CborReader {
 
   private next(): Token {
     const first = this.bytes[this.tokens.pos()];
-    if (first === LONG_STRING || first === HUGE_STRING) throw new JsonError('unexpected CBOR string with a 32-bit or 64-bit length');
+    if (first === LONG_STRING || first === HUGE_STRING)
+      throw new JsonError('unexpected CBOR string with a 32-bit or 64-bit length');
     try {
       return this.tokens.next();
     } catch (error) {
@@ -180,7 +181,8 @@ class CborReader {
     const element = TYPED_ARRAYS.get(tag);
     if (element === undefined) throw new UnknownTagError(`a JSON document has the unknown CBOR tag ${tag}`);
     const { type, value } = this.next();
-    if (type.name !== 'bytes' || value.length % element.bytes !== 0) throw new JsonError('a CBOR typed array is malformed');
+    if (type.name !== 'bytes' || value.length % element.bytes !== 0)
+      throw new JsonError('a CBOR typed array is malformed');
     const numbers = Buffer.from(value.buffer, value.byteOffset, value.length);
     const { float } = element;
     out.byte(OPEN_ARRAY);

@@ -5,8 +5,8 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { LastView } from '../../../../native-free-shm/bytes.ts';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { LastView } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';

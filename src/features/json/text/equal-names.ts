@@ -3,8 +3,8 @@
  * member in compact text.
  */
 
-import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';

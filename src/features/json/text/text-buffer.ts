@@ -1,5 +1,5 @@
-import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import type { Text } from './compact-text.ts';
 

@@ -5,7 +5,7 @@
  *
  * Invariant 1: every text accepted here is also accepted by the full validator, unchanged and with the same depth.
  * Invariant 2: the last byte of the text is a closing bracket. Scanning a number, or reading the byte after a string,
- * therefore needs no bounds check.
+ *              therefore needs no bounds check.
  */
 import { isUtf8 } from 'node:buffer';
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';

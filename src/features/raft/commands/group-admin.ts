@@ -32,7 +32,10 @@ export const forgetMember: RaftHandler = (raft, session, args, reply) => {
 };
 
 export const takeOver: RaftHandler = (_raft, session, args, reply) => {
-  if (args.count > 2) return reply.error('ERR CLUSTER FAILOVER has no options with Raft, because a leader always needs the votes of a majority');
+  if (args.count > 2)
+    return reply.error(
+      'ERR CLUSTER FAILOVER has no options with Raft, because a leader always needs the votes of a majority',
+    );
   if (session.isExecuting) return reply.error(NOT_AT_ONCE);
   session.server.control.ask(session, { kind: 'raft', request: { kind: 'failover' } });
 };

@@ -6,7 +6,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followerServes, parseToken, tokenOf } from '../follower-reads.ts';
 import { dataAgeMs, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { type SharedRaftState, READ_MODE, STATUS } from '../raft-memory.ts';
+import { READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import type { RaftHandler } from './group-admin.ts';
 
 const MODE_NAMES = Object.keys(READ_MODE);

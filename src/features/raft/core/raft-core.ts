@@ -20,8 +20,8 @@ import {
   type SnapshotOffer,
   type Space,
   type Vote,
-  type VoteResponse,
   type VoteRequest,
+  type VoteResponse,
 } from './raft-types.ts';
 
 /**

@@ -14,7 +14,7 @@ import { FIRST_WORKER, PROCESS } from '../../../storage/shard/shared-memory.ts';
 import type { LogEntry } from '../core/raft-types.ts';
 import { EntryCutter } from '../entry-cutter.ts';
 import { inSlices } from '../long-work.ts';
-import { SharedRaftState, type RegionDescription, type SharedRegionState, STATUS, TICKET } from '../raft-memory.ts';
+import { type RegionDescription, SharedRaftState, type SharedRegionState, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
 import { withoutUsers } from '../users/user-lines.ts';

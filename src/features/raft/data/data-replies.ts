@@ -9,7 +9,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type SharedRaftState, READ_MODE } from '../raft-memory.ts';
+import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 
 export const MARK_WORDS = 3;
 /**

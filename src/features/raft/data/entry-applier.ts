@@ -3,7 +3,7 @@
  * being journaled.
  *
  * Invariant 1: a log entry is applied under a single acquisition of its latches, so readers always see a prefix of the
- * log.
+ *              log.
  */
 
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';

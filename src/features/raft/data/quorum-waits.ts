@@ -11,7 +11,7 @@ import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import type { HeldOutput } from '../../../server/net/outbox.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
-import { MODE, type SharedRaftState, READ_MODE, STATUS, TICKET } from '../raft-memory.ts';
+import { MODE, READ_MODE, type SharedRaftState, STATUS, TICKET } from '../raft-memory.ts';
 import { type DataReplies, MARK_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
 
 const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');

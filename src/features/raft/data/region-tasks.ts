@@ -6,7 +6,8 @@
  *      └────────────┴──────── deposed ◄───────┘
  *
  * Invariant 1: a region stays `deposed` until every worker has failed all replies and blocked clients that wait for it.
- * Only then do its durable positions skip the uncommitted records (rule "a deposed leader answers exactly").
+ *              Only then do its durable positions skip the uncommitted records
+ *              (rule "a deposed leader answers exactly").
  */
 import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -77,7 +78,8 @@ export class RegionTasks {
     const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));
     if (!hasKeys && new RunningScripts(memory.scripts).libraryCodes().length === 0) return false;
     const { errorText } = await this.save({ first: 0, end: access.spaces.length }, path, () => {});
-    if (errorText !== undefined) throw new DataSetError(`The existing data cannot be saved as the first snapshot of the new group: ${errorText}`);
+    if (errorText !== undefined)
+      throw new DataSetError(`The existing data cannot be saved as the first snapshot of the new group: ${errorText}`);
     return true;
   }
 

@@ -204,7 +204,8 @@ export class DataDriver {
     this.operation = 'depose';
     this.region.publish();
     this.region.data.depose((needsRebuild) => {
-      if (needsRebuild) this.region.report('this node lost leadership with uncommitted writes in memory, so the data is loaded again');
+      if (needsRebuild)
+        this.region.report('this node lost leadership with uncommitted writes in memory, so the data is loaded again');
       this.needsLoad = needsRebuild;
       this.led = null;
       this.isPaused = this.isCutAfterPause = false;

@@ -128,7 +128,10 @@ export class LogWriter {
 
   /** Marks the disk as failed until the next start. Rule "a failed fsync is final" gives the reason. */
   markFailed(reason: string): void {
-    this.setDisk('failed', `the disk has failed (${reason}). This node does not participate in the group until it is restarted`);
+    this.setDisk(
+      'failed',
+      `the disk has failed (${reason}). This node does not participate in the group until it is restarted`,
+    );
   }
 
   private get maxWriteBytes(): number {

@@ -137,7 +137,8 @@ export class DiskReserve implements DiskSpace {
     if (wasLent) return this.isLoanReady;
     const bytes = this.deps.snapshotBytes();
     this.isLoanReady = !this.isScarce(bytes);
-    if (!this.isLoanReady) void this.step((file) => this.releaseForSnapshot(file, bytes)).then(() => (this.isLoanReady = true));
+    if (!this.isLoanReady)
+      void this.step((file) => this.releaseForSnapshot(file, bytes)).then(() => (this.isLoanReady = true));
     return this.isLoanReady;
   }
 
@@ -263,7 +264,8 @@ export class DiskReserve implements DiskSpace {
     this.isLow = isLow;
     this.isShortageReported = false;
     this.spentBytes = 0;
-    if (isLow) this.deps.warn('The disk is full. This node is now using its reserved space. Delete keys, or free disk space');
+    if (isLow)
+      this.deps.warn('The disk is full. This node is now using its reserved space. Delete keys, or free disk space');
     else this.deps.log('The disk has space again');
   }
 }

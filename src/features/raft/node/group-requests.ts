@@ -100,7 +100,8 @@ export class GroupRequests {
     await this.askLeader({ kind: 'remove', node });
     // Do not wait if this node itself was removed: it may receive no further updates from the other regions.
     const isGone = () => node === id || regions.all.every(({ status }) => !memberOf(status.members, node));
-    if (!(await this.until(isGone))) throw new Error('the node is removed, but some regions have not applied the removal yet');
+    if (!(await this.until(isGone)))
+      throw new Error('the node is removed, but some regions have not applied the removal yet');
   }
 
   /** Makes this node the leader of region 0. The other regions move their leaders automatically. */

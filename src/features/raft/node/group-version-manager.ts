@@ -36,7 +36,9 @@ export class GroupVersionManager {
     const version = versionOf(members);
     if (version <= this.required) return;
     if (version > OWN_VERSION)
-      throw new Error(`the group has version ${version}, but this Skein release supports only version ${OWN_VERSION}. Upgrade it`);
+      throw new Error(
+        `the group has version ${version}, but this Skein release supports only version ${OWN_VERSION}. Upgrade it`,
+      );
     this.required = version;
     this.thread.network.links.closeOlderThan(version);
     this.thread.log(`The group has version ${version} now. Earlier versions of Skein can no longer be members`);

@@ -25,13 +25,13 @@ import { Regions } from '../regions.ts';
 import { removeCandidate } from '../store/node-identity.ts';
 import { DiskReserve, freeBytesOf } from './disk-reserve.ts';
 import { GroupRequests } from './group-requests.ts';
+import { GroupVersionManager } from './group-version-manager.ts';
 import { IdentityFile } from './identity-file.ts';
 import { MemberAddresses } from './member-addresses.ts';
 import { NodeNetwork } from './node-network.ts';
 import { NodeStores } from './node-stores.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
 import { UserReplication } from './user-replication.ts';
-import { GroupVersionManager } from './group-version-manager.ts';
 
 const HEARTBEATS_PER_ELECTION = 8;
 const TICKS_PER_HEARTBEAT = 4;

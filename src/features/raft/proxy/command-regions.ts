@@ -8,7 +8,7 @@ import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type SharedRaftState, READ_MODE } from '../raft-memory.ts';
+import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';

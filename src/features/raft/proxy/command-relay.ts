@@ -20,7 +20,7 @@ import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { MODE, type SharedRaftState, READ_MODE, STATUS } from '../raft-memory.ts';
+import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { CommandRegions } from './command-regions.ts';
 import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
@@ -247,7 +247,8 @@ export class CommandRelay implements Relay {
     const outcome = dispatcher.dispatchCommand(session, withHandlers(command), args);
     this.isSubscribing = false;
     const client = this.clients.get(session);
-    if (outcome !== ANSWERED || reply.isTruncated || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
+    if (outcome !== ANSWERED || reply.isTruncated || client?.subscriptions?.isConfirmed(false) !== false)
+      return outcome;
     const bytes = copyOf(reply.buf, start, reply.pos);
     reply.rewind(start);
     return client.holdUntilSubscribed(bytes);
@@ -255,7 +256,12 @@ export class CommandRelay implements Relay {
 
   // ---- commands that cannot run here
 
-  private forwardOrRedirect(session: Session, command: CommandInfo, args: Args, region: number): typeof RUN | DispatchResult {
+  private forwardOrRedirect(
+    session: Session,
+    command: CommandInfo,
+    args: Args,
+    region: number,
+  ): typeof RUN | DispatchResult {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
     if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);

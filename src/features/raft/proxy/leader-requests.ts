@@ -2,13 +2,13 @@
  * Forwards one client's requests to the leader and returns the replies, across leader changes.
  *
  * Invariant 1: a request that may write is resent only if the member has confirmed that it did not execute the request
- * (rule "a write is passed on once").
+ *              (rule "a write is passed on once").
  *
  * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write may have
- * executed.
+ *              executed.
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
- * to complete.
+ *              to complete.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';

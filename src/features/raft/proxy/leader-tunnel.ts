@@ -2,7 +2,7 @@
  * Tunnels the leader's replication stream to a client of this node: a replica or a backup tool.
  *
  * Invariant: a tunnel uses a single link. When that link closes, the client is disconnected, and its next PSYNC
- * determines whether it can resume.
+ *            determines whether it can resume.
  */
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';

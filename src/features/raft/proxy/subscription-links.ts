@@ -3,7 +3,7 @@
  * PUBLISH.
  *
  * Invariant: as on a standalone server, a subscriber that may have missed messages from a leader is disconnected as
- * soon as that is detected.
+ *            soon as that is detected.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';

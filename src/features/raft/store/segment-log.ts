@@ -2,13 +2,13 @@
  * The log of a region, stored in segment files.
  *
  * Invariant 1: there is always at least one segment, and only the last segment is written. It is complete and synced
- * before the next segment is created.
+ *              before the next segment is created.
  *
  * Invariant 2: when a write starts, the file contains only zeros or a seal after the last log entry. So a truncated log
- * entry cannot reappear.
+ *              entry cannot reappear.
  *
  * Invariant 3: a segment is immutable once a later segment begins with, or directly after, a committed log entry. So
- * regions can share it through hard links.
+ *              regions can share it through hard links.
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
 import type { LogEntry } from '../core/raft-types.ts';

@@ -124,7 +124,9 @@ export class MemberUsers {
       this.reviewPending(users);
       this.store();
     }
-    this.warnOf('The configuration has changed these users, and the changes will be applied to the whole group', [...this.pending.keys()]);
+    this.warnOf('The configuration has changed these users, and the changes will be applied to the whole group', [
+      ...this.pending.keys(),
+    ]);
     this.enforce();
   }
 
@@ -143,7 +145,9 @@ export class MemberUsers {
       if (verdict === 'pending') continue;
       this.pending.delete(change.name);
       if (verdict === 'opens')
-        this.deps.warn('The default user keeps the password and restrictions that it has in the group. Use an ACL command to remove them');
+        this.deps.warn(
+          'The default user keeps the password and restrictions that it has in the group. Use an ACL command to remove them',
+        );
       else setRules(this.configured, change.name, change.now);
       if (verdict === 'agreed') this.agreedAt = users.revision;
       if (verdict === 'outdated') outdated.push(change.name);
@@ -161,11 +165,14 @@ export class MemberUsers {
       this.pending.set(DEFAULT_USER, this.configured.get(DEFAULT_USER));
       this.configured.set(DEFAULT_USER, group.get(DEFAULT_USER)!);
       others.delete(DEFAULT_USER);
-      this.deps.warn('This member protects the default user, but the group does not. Its rules will be proposed to the group');
+      this.deps.warn(
+        'This member protects the default user, but the group does not. Its rules will be proposed to the group',
+      );
     }
-    this.warnOf('This member takes these users from its group, although they are missing or different in its configuration', [
-      ...others.keys(),
-    ]);
+    this.warnOf(
+      'This member takes these users from its group, although they are missing or different in its configuration',
+      [...others.keys()],
+    );
   }
 
   private warnOf(text: string, names: readonly string[]): void {

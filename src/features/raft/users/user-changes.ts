@@ -66,7 +66,8 @@ export class UserChanges {
     };
     this.file = new UsersFile({ directory, releaseReserve: (bytes) => ask({ kind: 'make-room', bytes }), warn });
     this.member = new MemberUsers({ users: acceptor.users, store, warn }, readUsers(systemFiles, directory));
-    if (!fitsGroup([...this.member.wanted()])) acceptor.startup.fatal(`${TOO_MANY_USERS}. The configured users exceed this limit.`);
+    if (!fitsGroup([...this.member.wanted()]))
+      acceptor.startup.fatal(`${TOO_MANY_USERS}. The configured users exceed this limit.`);
   }
 
   /**
@@ -78,7 +79,10 @@ export class UserChanges {
     if (this.member.hasPending && this.waiting === 0) {
       const reply = await this.runSerialized((endMs) => this.commit(null, endMs));
       if (reply !== OK && reply !== this.lastError)
-        this.acceptor.log.line('warning', `The configured users have not been committed to the group yet: ${reply.slice(1).trim()}`);
+        this.acceptor.log.line(
+          'warning',
+          `The configured users have not been committed to the group yet: ${reply.slice(1).trim()}`,
+        );
       this.lastError = reply;
     }
     this.acceptor.host.after(RETRY_MS, () => this.acceptor.host.watch(this.runMaintenance()));

@@ -73,7 +73,9 @@ export class UsersFile {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.lastError)
-        this.deps.warn(`The users file could not be written. The new users are active, but a restart would begin with older ones: ${message}`);
+        this.deps.warn(
+          `The users file could not be written. The new users are active, but a restart would begin with older ones: ${message}`,
+        );
       this.lastError = message;
     }
     this.writing = null;

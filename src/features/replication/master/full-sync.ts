@@ -145,7 +145,8 @@ export class FullSync {
 
   /** Takes the snapshot and passes it to the workers. Returns the error, or ''. */
   private async transfer(): Promise<string> {
-    if (!this.isDiskless && this.deps.durabilityProvider()?.isDiskFull()) return 'the disk is too full for a snapshot file';
+    if (!this.isDiskless && this.deps.durabilityProvider()?.isDiskFull())
+      return 'the disk is too full for a snapshot file';
     const cut = await this.deps.snapshots.cut(() => this.beginStream());
     if (cut === null) return this.deps.stream.isStandby ? NOT_LEADER : 'the data set is being loaded';
     const shards = cut.roots.map((_, shard) => shard);

@@ -69,7 +69,8 @@ export class FullSyncs {
 
   private isDiskless(group: readonly WaitingReplica[]): boolean {
     const { settings, durabilityProvider } = this.deps;
-    const isWanted = (settings.flag('repl-diskless-sync') && !this.needsFile) || durabilityProvider()?.isDiskFull() === true;
+    const isWanted =
+      (settings.flag('repl-diskless-sync') && !this.needsFile) || durabilityProvider()?.isDiskFull() === true;
     return isWanted && group.every(({ options }) => options.supportsEofMarker);
   }
 

@@ -8,7 +8,7 @@
  * bytes (stream-log.ts).
  *
  * Invariant: one connection carries bytes of a single replication history. A replica must reconnect to learn a new
- * replication ID.
+ *            replication ID.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';

@@ -6,8 +6,8 @@
  * and tools.
  *
  * Invariant 1: a foreign replica receives its snapshot in the dialect of the stream. A richer dialect would give it
- * field expiry times that the stream never updates, and after a promotion it would delete fields that had been made
- * persistent.
+ *              field expiry times that the stream never updates, and after a promotion it would delete fields that had
+ *              been made persistent.
  * Invariant 2: a foreign replica never resynchronizes partially across a change of dialect (`StreamLog.resume`).
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';

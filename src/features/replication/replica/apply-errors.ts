@@ -104,6 +104,10 @@ export class ApplyErrors {
       if (!isSystemError(error)) throw error;
       errorText = error.message;
     }
-    if (errorText !== null) control.logAt('warning', `Cannot update the apply error file, so this change will not survive a restart: ${errorText}`);
+    if (errorText !== null)
+      control.logAt(
+        'warning',
+        `Cannot update the apply error file, so this change will not survive a restart: ${errorText}`,
+      );
   }
 }

@@ -40,7 +40,15 @@ export function saveHistory({ settings, access, memory, stream, log, durabilityP
  * Restores the role, and the replication position stored in the loaded files. Runs at startup, under all latches, after
  * the data is loaded.
  */
-export function resumeHistory({ host, settings, access, memory, stream, dataDirectory, durabilityProvider }: Acceptor): void {
+export function resumeHistory({
+  host,
+  settings,
+  access,
+  memory,
+  stream,
+  dataDirectory,
+  durabilityProvider,
+}: Acceptor): void {
   // With Raft, ignore the stored position: the files from which the group was bootstrapped do not describe its current
   // data.
   const position = durabilityProvider === undefined ? dataDirectory.streamPosition : null;

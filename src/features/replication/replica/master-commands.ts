@@ -6,7 +6,7 @@
  * stream has the same offsets as the master's, and sub-replicas can follow this replica.
  *
  * Invariant 1: before EXEC, the commands of a transaction are neither executed nor appended to the stream. If the
- * connection is lost, the master sends them again.
+ *              connection is lost, the master sends them again.
  * Invariant 2: after STOP.failed, the data and the stream end before the failed command, or before its transaction.
  */
 
@@ -22,8 +22,8 @@ import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../..
 import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { fitsBatch } from '../../../engine/dispatch/gate.ts';
-import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
+import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';

@@ -8,7 +8,7 @@
  * Each full sync costs the master a snapshot, so the retry delay doubles with each consecutive failed full sync.
  *
  * Invariant: no new connection is opened while the acceptor loads a snapshot, because the offset to continue from is
- * not known yet.
+ *            not known yet.
  */
 
 import { heldByMe } from '../../../../native-free-shm/sync/latch-watch.ts';

@@ -4,10 +4,10 @@
  *   lock ─► drop the old data, unless it is kept ─► workers load the hidden databases ─► write them as a new data set ─► swap
  *
  * Invariant 1: the files contain the old data set until the new data set is complete, and contain the new data set
- * before any client sees it. So the journal's durability guarantees apply to every change after the snapshot, even
- * after a promotion.
+ *              before any client sees it. So the journal's durability guarantees apply to every change after the
+ *              snapshot, even after a promotion.
  * Invariant 2: when the synchronization ends, successfully or not, memory and journal contain the same data, and the
- * hidden databases are empty.
+ *              hidden databases are empty.
  */
 
 import { statSync } from 'node:fs';
@@ -141,8 +141,7 @@ export class SyncRun {
     if (keepsOld && !isWanted()) return NOT_WANTED;
     const { loaded, libraries } = outcome;
     const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
-    if (typeof journals === 'string')
-      return { errorText: `the AOF cannot be written: ${journals}`, cause: 'other' };
+    if (typeof journals === 'string') return { errorText: `the AOF cannot be written: ${journals}`, cause: 'other' };
     await this.swap({ position: { id, offset, db: loaded.streamDb, dialect }, libraries, journals });
     const saves = new Float64Array(acceptor.memory.saves);
     saves[SAVE.loadedKeys] = loaded.keys;

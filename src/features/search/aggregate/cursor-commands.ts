@@ -2,10 +2,10 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { ArgumentCursor, textsOf } from '../argument-cursor.ts';
 import { catalogOf } from '../definitions/catalog.ts';
 import { checkRights } from '../index-rights.ts';
 import { SearchError, shown } from '../search-error.ts';
-import { textsOf, ArgumentCursor } from '../argument-cursor.ts';
 import { CURSOR_SHARD, type Cursor, Cursors, cursorField } from './cursors.ts';
 import { beginRows } from './row-pages.ts';
 
@@ -31,7 +31,9 @@ export function cursorRead(ctx: CommandContext, args: Args, reply: ReplyWriter):
   if (!words.isDone) throw words.unknown();
   const [resp, total] = [cursorField(cursor, 'resp'), cursorField(cursor, 'total')];
   if (resp !== reply.resp)
-    throw new SearchError(`ERR the cursor was opened with RESP${resp}, and must be read with the same protocol version`);
+    throw new SearchError(
+      `ERR the cursor was opened with RESP${resp}, and must be read with the same protocol version`,
+    );
   const rows = new ReplyWriter(1024);
   reply.array(2);
   beginRows(reply, total, cursors.read(cursor, count, rows));

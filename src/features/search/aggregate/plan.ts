@@ -5,11 +5,11 @@
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
 import { KEY_FIELD } from '../query/load-fields.ts';
 import type { QueryOptions } from '../query/query-options.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { ArgumentCursor } from '../argument-cursor.ts';
 import { parseExpression } from './expression.ts';
 import { reducerFor } from './reducers.ts';
 import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStage, type Stage } from './stages.ts';

@@ -1,7 +1,7 @@
 /** The values in the rows of an aggregation: how they are converted, compared and measured. */
 import { generalDigits } from '../../../lua/runtime/number-digits.ts';
-import { SearchError } from '../search-error.ts';
 import { numberOf } from '../argument-cursor.ts';
+import { SearchError } from '../search-error.ts';
 
 /** A string is latin1, one character per byte. Null is the value of a group whose documents lack the property. */
 export type Value = number | string | null | readonly Value[];

@@ -149,7 +149,15 @@ function scopeText(scope: Scope, { fields }: IndexDefinition): string {
   return `@${names.join('|') || 'NULL'}:`;
 }
 
-function vectorText({ parameter, field, efRuntime: effort, batchSize, epsilon: margin, isExact, distanceName }: VectorQuery): string {
+function vectorText({
+  parameter,
+  field,
+  efRuntime: effort,
+  batchSize,
+  epsilon: margin,
+  isExact,
+  distanceName,
+}: VectorQuery): string {
   const policy = isExact === undefined ? undefined : isExact ? 'ADHOC_BF' : 'BATCHES';
   const options = Object.entries({ EF_RUNTIME: effort, BATCH_SIZE: batchSize, EPSILON: margin, HYBRID_POLICY: policy });
   return [

@@ -122,7 +122,8 @@ function replyField(reply: ReplyWriter, field: Field): void {
   if (field.vector !== null) {
     const { algorithm, numberType, dimensions, metric, graph } = field.vector;
     pairs.push('algorithm', algorithm, 'data_type', numberType, 'dim', dimensions, 'distance_metric', metric);
-    if (graph !== null) pairs.push('M', graph.m, 'ef_construction', graph.efConstruction, 'ef_runtime', graph.efRuntime);
+    if (graph !== null)
+      pairs.push('M', graph.m, 'ef_construction', graph.efConstruction, 'ef_runtime', graph.efRuntime);
   }
   const flags = [...field.flags];
   if (reply.resp === 3) reply.map(pairs.length / 2 + 1);

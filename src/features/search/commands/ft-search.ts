@@ -1,5 +1,6 @@
 /** FT.SEARCH. */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 import { type IndexDefinition, MAX_FIELDS } from '../definitions/schema.ts';
 import { bestHits, type HitContents, type HitOrder, type RankedHit } from '../query/find-hits.ts';
 import { fieldToLoad, type LoadedField, numberText } from '../query/load-fields.ts';
@@ -9,7 +10,6 @@ import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { ArgumentCursor } from '../argument-cursor.ts';
 import { Highlighter } from './highlighter.ts';
 
 const MISSING_OPTIONS = ['SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD', 'WITHPAYLOADS'];

@@ -4,6 +4,7 @@
  */
 import type { Budget } from '../../../engine/api/budget.ts';
 import { TopK } from '../../vectors/top-k.ts';
+import type { ArgumentCursor } from '../argument-cursor.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { MAX_LOADED_BYTES } from '../index/key-reader.ts';
 import { eachWord, IS_WORD_BYTE } from '../index/tokens.ts';
@@ -12,7 +13,6 @@ import { queryWords, WordFinder } from '../query/query-words.ts';
 import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
-import type { ArgumentCursor } from '../argument-cursor.ts';
 
 /** LEN is converted to bytes at this many bytes per word, so that summaries have the same length as in Redis. */
 const BYTES_PER_WORD = 6;

@@ -5,6 +5,7 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { GENERIC_EVENT } from '../../../storage/keyspace/key-events.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 import { catalogOf } from '../definitions/catalog.ts';
 import type { IndexPartition } from '../index/index-part.ts';
 import { typeOfKeys } from '../index/key-reader.ts';
@@ -14,7 +15,6 @@ import { checkRights } from '../index-rights.ts';
 import { currentPartition, nextStep, pause } from '../query/open-part.ts';
 import { checkAllShards, IndexReplaced, SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
-import { ArgumentCursor } from '../argument-cursor.ts';
 
 const DELETED_PER_STEP = 128;
 const RECORD_BYTES = 64;

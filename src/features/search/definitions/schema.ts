@@ -2,13 +2,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
-import { parsePathWithBudget, parsePath } from '../../json/path/parse-path.ts';
+import { parsePath, parsePathWithBudget } from '../../json/path/parse-path.ts';
 import { isSingular, type Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, NUMBER_TYPES, type NumberType } from '../../vectors/distances.ts';
 import type { GraphOptions } from '../../vectors/graph-layout.ts';
+import { ArgumentCursor, numberOf } from '../argument-cursor.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { numberOf, ArgumentCursor } from '../argument-cursor.ts';
 
 export const MAX_FIELDS = 1024;
 const MAX_PREFIXES = 128;

@@ -1,6 +1,7 @@
 /** Parses the arguments of FT.HYBRID: its two subqueries, the fusion method (COMBINE), and the aggregation steps. */
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
 import { AggregateRequest } from '../aggregate/plan.ts';
+import { ArgumentCursor } from '../argument-cursor.ts';
 import { KEY_FIELD } from '../query/load-fields.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
@@ -8,7 +9,6 @@ import type { Query } from '../query/syntax.ts';
 import type { SearchCall } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { MAX_RESULTS } from '../search-settings.ts';
-import { ArgumentCursor } from '../argument-cursor.ts';
 
 const DEFAULT_NEAREST = 10;
 const DEFAULT_WINDOW = 20;

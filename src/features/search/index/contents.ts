@@ -1,8 +1,8 @@
 /** Extracts the indexed field values of one document from its key. */
 import { createHash } from 'node:crypto';
 import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
-import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { numberOf } from '../argument-cursor.ts';
+import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { BadValue, type KeyReader } from './key-reader.ts';
 import { trimmed } from './tokens.ts';
 

@@ -4,10 +4,11 @@
  * long as it exists; freed ids are reused. All methods require the shard's latch.
  *
  * Invariant 1: the postings of a term contain exactly the ids of the documents whose blocks contain the term. The same
- * holds for the numeric trees and the expiry tree. Only the document of the open draft (draft.ts) can be in additional
- * postings.
+ *              holds for the numeric trees and the expiry tree. Only the document of the open draft (draft.ts) can be
+ *              in additional postings.
  * Invariant 2: `reindex`, together with any draft that it opens, makes the partition reflect the key's current value,
- * and is idempotent. If memory is exhausted, it removes the document and marks the partition as incomplete.
+ *              and is idempotent. If memory is exhausted, it removes the document and marks the partition as
+ *              incomplete.
  */
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';

@@ -4,8 +4,8 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { stem as englishStem } from 'porter2';
-import { notSupported } from '../search-error.ts';
 import type { ArgumentCursor } from '../argument-cursor.ts';
+import { notSupported } from '../search-error.ts';
 import { loadStemmer } from './load-stemmer.ts';
 
 /**

@@ -4,10 +4,10 @@
 
 import { isSingular } from '../../json/path/path-syntax.ts';
 import { Nearest } from '../../vectors/nearest.ts';
+import { numberOf } from '../argument-cursor.ts';
 import { type Field, jsonPathOf, lowerCase } from '../definitions/schema.ts';
 import { KeyReader } from '../index/key-reader.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
-import { numberOf } from '../argument-cursor.ts';
 import { KEY_FIELD, type LoadedField, loadField, numberText } from './load-fields.ts';
 import { type LoadQuota, QuotaExceeded, type ReplyRange, withLoadQuota } from './load-quota.ts';
 import { type MatchSink, ShardWalk } from './shard-walk.ts';

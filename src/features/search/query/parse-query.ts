@@ -281,7 +281,9 @@ class QueryParser {
       this.in.takesAtOnce('@');
       names.push(this.fieldName());
     }
-    const comparison = this.isDialect1 ? undefined : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
+    const comparison = this.isDialect1
+      ? undefined
+      : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
     if (comparison !== undefined && names.length === 1) return this.comparison(names[0], comparison);
     this.in.expect(':');
     if (names.length === 1 && this.in.takes('{')) return this.tagList(this.fieldOfType(names[0], 'TAG'));

@@ -1,10 +1,10 @@
 /** The options that control how a query is parsed and run, shared by all commands that take a query. */
 
 import type { CommandSettings } from '../../../engine/api/command-settings.ts';
+import type { ArgumentCursor } from '../argument-cursor.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { SCORERS, UNLIMITED_ROWS } from '../search-settings.ts';
-import type { ArgumentCursor } from '../argument-cursor.ts';
 import type { Scoring } from './syntax.ts';
 
 const DEFAULT_TANH_FACTOR = 4;

@@ -1,7 +1,8 @@
 /** The lexer for queries, which reads words, parameters and numbers. */
+
+import { numberOf } from '../argument-cursor.ts';
 import { IS_WORD_BYTE, unescaped } from '../index/tokens.ts';
 import { SearchError, shown } from '../search-error.ts';
-import { numberOf } from '../argument-cursor.ts';
 
 /** The operator characters. Every other non-word character is a separator, like a space. */
 const SYNTAX = '()[]{}|-~*%"@$:;';

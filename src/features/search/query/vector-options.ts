@@ -1,7 +1,7 @@
 /** The runtime options of KNN and VECTOR_RANGE, which tune the HNSW search. */
 import { EXACT } from '../../vectors/vector-search.ts';
-import { SearchError, shown } from '../search-error.ts';
 import { numberOf } from '../argument-cursor.ts';
+import { SearchError, shown } from '../search-error.ts';
 import type { VectorQuery } from './syntax.ts';
 
 /**

@@ -8,7 +8,7 @@ import type { Steps } from '../../../engine/api/command-steps.ts';
 import { TopK } from '../../vectors/top-k.ts';
 import { lowerCase } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
-import { type SuggestionStore, lettersOf } from './suggestion-store.ts';
+import { lettersOf, type SuggestionStore } from './suggestion-store.ts';
 
 /** The number of completions is limited because the reply is built in a single step, with one lookup per completion. */
 const MAX_COMPLETIONS = 10_000;

@@ -26,11 +26,11 @@ import { redisNamesOf } from '../definitions/redis-records.ts';
 import { SearchError } from '../search-error.ts';
 import { type Completion, type CompletionRequest, CompletionSearch } from './completions.ts';
 import {
-  suggestionStoreOf,
   MAX_PAYLOAD_BYTES,
   MAX_TEXT_BYTES,
   memberOf,
   suggestionOf,
+  suggestionStoreOf,
   TYPE_SUGGESTIONS,
 } from './suggestion-store.ts';
 
@@ -83,7 +83,8 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const given = textArgument(args);
   // A Redis master silently ignores an overlong suggestion but still propagates the command, so a record must not fail.
   if (given === null && ctx.isRecord) return reply.integer(root && dictionaries.count(root));
-  if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no NUL byte`);
+  if (given === null)
+    throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no NUL byte`);
   const old = root && dictionaries.find(root, given);
   const base = old !== 0 ? suggestionOf(dictionaries.member(old)) : { score: 0, payload: NO_PAYLOAD };
   const newScore = (increments ? base.score : 0) + score;

@@ -5,13 +5,13 @@
  *   member   | text in lower case | 0 | original text, if different | 0 | payload | character count, 16 bits | score, Float32 |
  *
  * Invariant 1: no text contains a NUL byte. The members that share a prefix are therefore adjacent, and each suggestion
- * is identified by its name: the member up to and including the second NUL.
+ *              is identified by its name: the member up to and including the second NUL.
  * Invariant 2: no score is NaN.
  */
 
+import { joinBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
-import { joinBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LEX_END, LexRange } from '../../../storage/types/sorted-sets/score-range.ts';

@@ -16,12 +16,12 @@ import { DamagedRdbError, type RdbReader } from '../../../storage/types/encoding
 import type { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
 import { MEMBER_AT, MEMBER_BYTES_MASK } from '../../../storage/types/sorted-sets/sorted-set-index.ts';
 import {
-  SuggestionStore,
-  suggestionStoreOf,
   MAX_PAYLOAD_BYTES,
   MAX_TEXT_BYTES,
   memberOf,
+  SuggestionStore,
   suggestionOf,
+  suggestionStoreOf,
   TYPE_SUGGESTIONS,
 } from './suggestion-store.ts';
 
@@ -109,7 +109,10 @@ function* readDictionary(from: RdbReader, sink: ValueSink): Generator<void, void
   sink.keep({ root, encoding: 0 });
   for (let i = 0; i < count; i++) {
     const text = readString(from, MAX_TEXT_BYTES).toString('latin1');
-    check(!text.includes('\0') && dictionaries.find(root, text) === 0, 'a duplicate suggestion, or one with a NUL byte');
+    check(
+      !text.includes('\0') && dictionaries.find(root, text) === 0,
+      'a duplicate suggestion, or one with a NUL byte',
+    );
     check(from.length() === MODULE_PART.double, 'a suggestion without a score');
     const score = from.double();
     check(!Number.isNaN(score), 'a score that is NaN');

@@ -2,11 +2,11 @@
  * Decides when graphs are restored and saved, and when files are removed. It runs on the acceptor, one graph at a time.
  *
  * Invariant 1: while the cache contains files, builders do not claim new graphs, so the cache must move each new graph
- * to PHASE.linking.
+ *              to PHASE.linking.
  * Invariant 2: the files are only a cache. Any error costs a rebuild and a warning, but never loses data or prevents a
- * start.
+ *              start.
  * Invariant 3: a new file replaces the graph's previous file or an unused file if there is one, so the number of files
- * never exceeds the greatest number of graphs that existed at one time.
+ *              never exceeds the greatest number of graphs that existed at one time.
  */
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';

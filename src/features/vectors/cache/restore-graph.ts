@@ -5,9 +5,9 @@
  *
  * Invariant 1: no builder works on the graph meanwhile (PHASE.restoring). Writes and searches continue.
  * Invariant 2: each link is validated before it is stored, so no file can make a search or a builder access memory
- * outside the graph's blocks.
+ *              outside the graph's blocks.
  * Invariant 3: rows become linked only after the whole file has been read. A builder clears the lists of a pending row,
- * so a failed attempt leaves nothing to undo.
+ *              so a failed attempt leaves nothing to undo.
  */
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { nextIteration } from '../../../env/pauses.ts';

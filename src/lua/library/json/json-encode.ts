@@ -5,7 +5,7 @@ import { LightUserdata, type LuaValue, typeName } from '../../runtime/lua-values
 import { generalDigits } from '../../runtime/number-digits.ts';
 import { textOfNumber } from '../../runtime/number-texts.ts';
 import { LuaTable } from '../../runtime/table.ts';
-import { finishText, discardText, startText, writeByte, writeText } from '../byte-writer.ts';
+import { discardText, finishText, startText, writeByte, writeText } from '../byte-writer.ts';
 import { NestedError, withLocation } from '../nested-error.ts';
 import { ARRAY_MARK, type JsonSettings, STACK_SLOTS, toInt } from './json-settings.ts';
 import { writeInteger, writeString } from './json-writer.ts';

@@ -3,7 +3,7 @@ import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts
 import { LuaError } from '../../runtime/lua-errors.ts';
 import type { LuaResults, LuaValue } from '../../runtime/lua-values.ts';
 import { LuaTable } from '../../runtime/table.ts';
-import { finishText, discardText, startText } from '../byte-writer.ts';
+import { discardText, finishText, startText } from '../byte-writer.ts';
 import { packValue } from './msgpack-pack.ts';
 import { unpackedUntil, unpackValues } from './msgpack-unpack.ts';
 

@@ -18,7 +18,7 @@ import { dirname, join, sep } from 'node:path';
 import Denque from 'denque';
 import { randomHex } from '../../../env/random.ts';
 import type { WorkerLink } from '../../threads/supervisor.ts';
-import type { SocketMessage, SocketSource, SocketPassingMode } from '../../threads/thread-messages.ts';
+import type { SocketMessage, SocketPassingMode, SocketSource } from '../../threads/thread-messages.ts';
 import { type DescriptorChannel, descriptorChannel } from '../node-internals/descriptor-channel.ts';
 
 /**
@@ -35,8 +35,10 @@ export function socketPassingMode(): SocketPassingMode {
 /** The startup log line for each mode, or '' for none. */
 export const NOTICES: Readonly<Record<SocketPassingMode, string>> = {
   transfer: '',
-  descriptor: 'Connections are passed to worker threads as file descriptors (Node.js 24.21 or later transfers them faster)',
-  relay: 'The main thread relays the traffic of all connections: upgrade to Node.js 24.21 or later for better performance',
+  descriptor:
+    'Connections are passed to worker threads as file descriptors (Node.js 24.21 or later transfers them faster)',
+  relay:
+    'The main thread relays the traffic of all connections: upgrade to Node.js 24.21 or later for better performance',
 };
 
 /**

@@ -3,7 +3,7 @@
  * contexts.
  */
 import { type OpenSsl, OpenSslError, openSsl } from '../../../env/openssl.ts';
-import { type SslCountListener, SslConnection, type SslInTransit } from '../../../env/ssl-connection.ts';
+import { SslConnection, type SslCountListener, type SslInTransit } from '../../../env/ssl-connection.ts';
 import { SslContext, type SslContextOptions } from '../../../env/ssl-context.ts';
 import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
@@ -50,7 +50,8 @@ export class SslServer {
   /** Takes ownership of the TLS state of a connection that has moved from another worker. */
   takeOver(transit: SslInTransit): SslConnection {
     const library = openSsl();
-    if (typeof library === 'string') throw new Error(`a moved TLS connection needs OpenSSL, which this thread cannot call: ${library}`);
+    if (typeof library === 'string')
+      throw new Error(`a moved TLS connection needs OpenSSL, which this thread cannot call: ${library}`);
     return SslConnection.takeOver(library, transit, this.deps.census);
   }
 

@@ -6,9 +6,9 @@
  *   transport ◄── its writer ◄── SslWriter ◄───────────────────────────────────── connection
  *
  * Invariant 1: the SSL object is freed when the socket ends, closes or is destroyed, unless `release` has handed it
- * over.
+ *              over.
  * Invariant 2: records are decrypted in order: first those already fed to the SSL object, then `held`, then new bytes
- * from the socket.
+ *              from the socket.
  */
 import type { Socket } from 'node:net';
 import type { Host } from '../../../env/host.ts';

@@ -50,7 +50,8 @@ export class TlsReload {
       this.lastError = '';
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error;
-      if (error.message !== this.lastError) log.line('warning', `TLS reload failed, keeping the old certificates: ${error.message}`);
+      if (error.message !== this.lastError)
+        log.line('warning', `TLS reload failed, keeping the old certificates: ${error.message}`);
       this.lastError = error.message;
     }
   }

@@ -43,8 +43,7 @@ export class TlsStore {
   put(material: TlsMaterial): void {
     const keys = (bytes: number): string => randomBytes(bytes).toString('base64');
     const shared = { ...material, ticketKeys: keys(TICKET_KEY_BYTES), sslTicketKeys: keys(SSL_TICKET_KEY_BYTES) };
-    if (!this.shared.write(shared))
-      throw new TlsSettingsError('The CA certificates are too large in total');
+    if (!this.shared.write(shared)) throw new TlsSettingsError('The CA certificates are too large in total');
   }
 
   read(): SharedTls {

@@ -9,7 +9,7 @@
  *
  * Invariant 1: after `submit` no send is in flight, so `output` is free.
  * Invariant 2: a slot stays assigned to its socket until that socket's last completion is handled. So no socket
- * receives another socket's bytes.
+ *              receives another socket's bytes.
  * Invariant 3: each receive buffer of the ring is either free or owned by an arrival.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';

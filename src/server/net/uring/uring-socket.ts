@@ -8,11 +8,11 @@
  *                     receive would complete once per command, and each completion would cause a separate send
  *
  * Invariant 1: no operation is queued for a descriptor that was closed or has moved, because its number is reused
- * immediately.
+ *              immediately.
  * Invariant 2: at most one send is queued. If the kernel accepted only part of one send, the next would leave a gap in
- * the byte stream.
+ *              the byte stream.
  * Invariant 3: bytes reach the sink in order. `stashed` precedes all other input, and the socket is read directly only
- * while no receive is active.
+ *              while no receive is active.
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';

@@ -11,7 +11,7 @@
  * timers and promises can run.
  *
  * Invariant: outside a poll cycle, either the next cycle is scheduled, or the ring has no work and will signal when it
- * has.
+ *            has.
  */
 
 import net, { type Socket } from 'node:net';
@@ -97,7 +97,8 @@ export class UringTransport implements Transport {
   }
 
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
-    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.nodeTransport.adopt(socket, makeSink);
+    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed))
+      return this.nodeTransport.adopt(socket, makeSink);
     const adopted = new UringSocket(socket, this.queue);
     watchForClose(this.host, socket, (adopted.sink = makeSink(adopted)));
     adopted.resume();

@@ -123,10 +123,7 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
       `${path}: ${rdbVersionName(total.version)} is newer than this server knows. The file was loaded because it contains only supported opcodes and types`,
     );
   if (total.modules.length > 0)
-    log.line(
-      'warning',
-      `${path}: skipped the auxiliary data of these modules: ${total.modules.join(', ')}`,
-    );
+    log.line('warning', `${path}: skipped the auxiliary data of these modules: ${total.modules.join(', ')}`);
   if (total.skipped > 0) log.line('warning', `${path}: keys of unknown types skipped: ${total.skipped}`);
   if (total.empty > 0) log.line('warning', `${path}: empty keys skipped: ${total.empty}`);
   return total;
@@ -151,7 +148,11 @@ export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders)
       `${path}: the last ${size - loadedTo} bytes, from byte ${loadedTo} on, are a torn write and were ignored`,
     );
   if (failed > 0) log.line('warning', `${path}: records that failed, as they would in Redis: ${failed}`);
-  if (leftOut.length > 0) log.line('warning', `${path}: skipped the records of these commands, which do not change keys: ${leftOut.join(', ')}`);
+  if (leftOut.length > 0)
+    log.line(
+      'warning',
+      `${path}: skipped the records of these commands, which do not change keys: ${leftOut.join(', ')}`,
+    );
 }
 
 function secondsSince(begunMs: number): string {

@@ -52,7 +52,8 @@ const ERRORS_OF_OLDER_SERVERS = /^ERR (syntax error|Bad data format|DUMP payload
 const ERRORS_OF_SETTINGS =
   /DB index is out of range|not allowed in cluster mode|exceeds maximum allowed size|^ERR bit offset/;
 
-const ADVICE_FOR_SETTINGS = 'Set databases, cluster-enabled and proto-max-bulk-len as they were on the server that wrote the file.';
+const ADVICE_FOR_SETTINGS =
+  'Set databases, cluster-enabled and proto-max-bulk-len as they were on the server that wrote the file.';
 const ADVICE_FOR_OWN_ERRORS =
   'Redis can load this record, but Skein cannot. Remove the key on the Redis server, and rewrite the file there.';
 const ADVICE_FOR_PANIC = 'With the setting propagation-error-behavior ignore such records are logged and skipped.';

@@ -6,8 +6,8 @@
  *   3  commit   the data set is moved to its final path next to the Redis files (data-set.ts)
  *
  * Invariant 1: the Redis files are not modified until step 3 has finished, so after a crash the next start imports them
- * again. After step 3 the data set is complete and lists the Redis files that it was created from, and the guard is
- * added to their manifest (redis-guard.ts).
+ *              again. After step 3 the data set is complete and lists the Redis files that it was created from, and the
+ *              guard is added to their manifest (redis-guard.ts).
  */
 import { statSync } from 'node:fs';
 import { systemFiles } from '../../../env/files.ts';

@@ -4,7 +4,7 @@
  * the checksum of the file.
  *
  * Invariant 1: the bytes that the reader's string registers point to stay in place until the next read, or longer if
- * they were read with `heldString`.
+ *              they were read with `heldString`.
  */
 
 import { isValidRdbVersion, rdbVersionName } from '../../keyspace/rdb/rdb-types.ts';

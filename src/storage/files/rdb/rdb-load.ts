@@ -4,8 +4,8 @@
  * waiting if one is busy, because clients may be using other databases during the load.
  */
 
-import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';

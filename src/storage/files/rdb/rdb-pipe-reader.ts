@@ -3,8 +3,8 @@
  * caller then rewinds to the start of the entry, and retries when `refill` returns true.
  */
 
-import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { DamageError } from '../damage.ts';
 import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 

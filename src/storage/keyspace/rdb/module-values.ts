@@ -5,8 +5,8 @@
  *   | module id | parts, each preceded by its kind (MODULE_PART) | end mark |
  */
 
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { DataType, ValueSink } from '../data-type.ts';
@@ -52,8 +52,7 @@ export function writeNumberPart(out: RdbWriter, n: number): void {
 
 /** Reads the kind of the next part, and throws DamagedRdbError if it is not `kind`. */
 export function expectPart(from: RdbReader, kind: keyof typeof MODULE_PART): void {
-  if (from.length() !== MODULE_PART[kind])
-    throw new DamagedRdbError(`a module value lacks an expected ${kind} field`);
+  if (from.length() !== MODULE_PART[kind]) throw new DamagedRdbError(`a module value lacks an expected ${kind} field`);
 }
 
 /** Reads what `writeNumberPart` writes. Throws DamagedRdbError. */

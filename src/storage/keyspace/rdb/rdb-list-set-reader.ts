@@ -27,7 +27,13 @@ export function countOf(from: RdbReader): number {
 }
 
 /** Reads a list, and leaves its root and encoding in the registers of `lists`. */
-export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, reserve: Reserve, onRootChanged: () => void): void {
+export function readRdbList(
+  ks: Keyspace,
+  rdbType: number,
+  from: RdbReader,
+  reserve: Reserve,
+  onRootChanged: () => void,
+): void {
   const { lists } = ks.values;
   reserve(0);
   lists.open(lists.quick.create(), LIST_ENCODING.quick);
@@ -54,7 +60,12 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, rese
  * Like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened while it is
  * suspended.
  */
-export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, onRootChanged: () => void): Generator<void> {
+export function* readListNodes(
+  ks: Keyspace,
+  from: RdbReader,
+  reserve: Reserve,
+  onRootChanged: () => void,
+): Generator<void> {
   const { lists } = ks.values;
   reserve(0);
   const root = lists.quick.create();
@@ -139,7 +150,12 @@ export function readRdbSet(
 }
 
 /** Like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used while it is suspended. */
-export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, onRootChanged: () => void): Generator<void> {
+export function* readSetMembers(
+  ks: Keyspace,
+  from: RdbReader,
+  reserve: Reserve,
+  onRootChanged: () => void,
+): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);
   for (let i = 0; i < count; i++) {

@@ -1,7 +1,7 @@
 /** DUMP payloads: RDB type, value, RDB version (2 bytes), CRC-64 (8 bytes). */
 
-import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { Keyspace } from '../keyspace.ts';

@@ -6,8 +6,8 @@
  *   string   length and bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 (little-endian) | 0xc3 compressed length, length, LZF bytes
  */
 
-import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { Crc64 } from './crc64.ts';
 import { isWorthCompressing, lzfCompress } from './lzf.ts';

@@ -2,9 +2,9 @@
 import {
   DENSE_BYTES,
   denseRegister,
-  invalidateCachedCardinality,
   HEADER_BYTES,
   HLL_ENCODING,
+  invalidateCachedCardinality,
   isDense,
   REGISTERS,
   setDenseRegister,

@@ -15,7 +15,7 @@
  * Invariant 3: when a node is reallocated, `moved` updates the root and the node's neighbours.
  *
  * Invariant 4: the bookmark is 0 or a node of the list. Defragmentation resumes there, because seeking by index would
- * take too long for one step.
+ *              take too long for one step.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';

@@ -9,8 +9,8 @@
  * The index is built by the first `find`, so commands that only collect and sort do not pay for it.
  */
 
-import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { newArray, newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { type CompareTied, sortIndexes } from './index-sort.ts';
 import { compareBytes } from './score-range.ts';

@@ -72,8 +72,10 @@ export class PendingByTime {
   /** Throws if the tree is damaged, or does not have `count` entries. */
   check(root: number, count: number): void {
     this.tree.check(root, (key, entry) => {
-      if (this.entries.timeKey(entry) !== key) throw new Error('stream: a pending entry is indexed under the wrong delivery time');
+      if (this.entries.timeKey(entry) !== key)
+        throw new Error('stream: a pending entry is indexed under the wrong delivery time');
     });
-    if (this.tree.count(root) !== count) throw new Error('stream: the delivery time index has the wrong number of entries');
+    if (this.tree.count(root) !== count)
+      throw new Error('stream: the delivery time index has the wrong number of entries');
   }
 }

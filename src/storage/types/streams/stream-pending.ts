@@ -296,7 +296,8 @@ export class StreamPending {
   checkOwn(own: number, consumer: number): number {
     let count = 0;
     this.own.check(own, (_key, entry) => {
-      if (this.entries.consumerOf(entry) !== consumer) throw new Error('stream: a pending entry is in the tree of the wrong consumer');
+      if (this.entries.consumerOf(entry) !== consumer)
+        throw new Error('stream: a pending entry is in the tree of the wrong consumer');
       count++;
     });
     return count;
@@ -307,7 +308,8 @@ export class StreamPending {
     let nacked = 0;
     this.tree.check(this.treeOf(group), (key, entry) => {
       this.entries.loadId(entry, this.order.probe);
-      if (this.order.probe.treeKey() !== key) throw new Error('stream: the tree key of a pending entry does not match its id');
+      if (this.order.probe.treeKey() !== key)
+        throw new Error('stream: the tree key of a pending entry does not match its id');
       if (this.entries.consumerOf(entry) === 0) nacked++;
     });
     const count = this.tree.count(this.treeOf(group));

@@ -14,7 +14,7 @@
  * producer.
  *
  * Invariant 1: the linked lists of producers and of ids are in insertion order. A producer moves to the end of its list
- * with each new id.
+ *              with each new id.
  *
  * Invariant 2: every producer has at least one id.
  */

@@ -352,7 +352,14 @@ export class Streams implements ValueKind {
    * `approximate` it deletes only whole nodes. It deletes at most `limit` entries (0 means no limit), and returns how
    * many.
    */
-  trim(root: number, strategy: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
+  trim(
+    root: number,
+    strategy: number,
+    maxLength: number,
+    minId: StreamId,
+    approximate: boolean,
+    limit: number,
+  ): number {
     const { tree, nodes } = this;
     const nodesRoot = this.nodesOf(root);
     let left = this.length(root);
@@ -572,7 +579,8 @@ export class Streams implements ValueKind {
     this.id.setZero();
     for (let seen = 0; cursor.next(); seen++) {
       this.loadId(root, STREAM_FIRST_ID, this.other);
-      if (seen === 0 && cursor.id.compare(this.other) !== 0) throw new Error('stream: the stored first id is not the id of the first entry');
+      if (seen === 0 && cursor.id.compare(this.other) !== 0)
+        throw new Error('stream: the stored first id is not the id of the first entry');
       if (cursor.id.compare(this.id) <= 0) throw new Error('stream: ids out of order');
       this.id.copy(cursor.id);
       length--;

@@ -73,7 +73,9 @@ test('a library from a file is kept even if its first line is invalid, and a ful
   runtime.libraries.sync();
   expect(warnings).toEqual([expect.stringContaining("Engine 'js' not found")]);
   expect(runtime.store.libraryPayloads()).toEqual([code]);
-  expect(() => runtime.storeLibrary(Buffer.concat([SLOW, Buffer.alloc(2 ** 20, ' ')]))).toThrow('Not enough memory to store the function library');
+  expect(() => runtime.storeLibrary(Buffer.concat([SLOW, Buffer.alloc(2 ** 20, ' ')]))).toThrow(
+    'Not enough memory to store the function library',
+  );
 });
 
 test('a script that calls INFO after a new library was stored can still be stopped', () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { writeFrames } from '../../../../src/features/http/command-frames.ts';
-import { validateCommand, checkAvailableOverHttp, readBatch } from '../../../../src/features/http/command-words.ts';
+import { checkAvailableOverHttp, readBatch, validateCommand } from '../../../../src/features/http/command-words.ts';
 import { readCredentials } from '../../../../src/features/http/credentials.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';

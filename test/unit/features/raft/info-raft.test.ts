@@ -5,8 +5,8 @@ import { raftSection } from '../../../../src/features/raft/info-raft.ts';
 import {
   createRaftMemory,
   MODE,
-  SharedRaftState,
   type RegionDescription,
+  SharedRaftState,
   STATUS,
 } from '../../../../src/features/raft/raft-memory.ts';
 

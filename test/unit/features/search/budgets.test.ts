@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest';
 import { FREE_WORK, TOO_MUCH_WORK, WORK_PER_STEP } from '../../../../src/engine/api/budget.ts';
 import { runToCompletion } from '../../../../src/engine/api/command-steps.ts';
+import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
 import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { PrefixTable } from '../../../../src/features/search/definitions/prefix-table.ts';
 import { indexesOf, ShardIndexes } from '../../../../src/features/search/index/shard-indexes.ts';
 import { SearchCall } from '../../../../src/features/search/search-call.ts';
-import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';

@@ -1,12 +1,12 @@
 /** Tests the incremental indexing of long documents, with arbitrary commands running between the steps. */
 import { expect, test, vi } from 'vitest';
+import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
 import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { PHASE } from '../../../../src/features/search/index/draft.ts';
 import { PART } from '../../../../src/features/search/index/part-layout.ts';
 import { indexesOf, ShardIndexes } from '../../../../src/features/search/index/shard-indexes.ts';
 import { SearchCall } from '../../../../src/features/search/search-call.ts';
-import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
@@ -82,7 +82,13 @@ test('a query that is under way does not report the new text for a word of the o
   for (const key of ['a', 'b', 'c']) server.call('HSET', key, 't', 'old');
   server.indexBytes();
   const { ctx } = server.parts().executor;
-  const call = new SearchCall(ctx, new ArgumentCursor(['@n:[0 1] | old', 'DIALECT', '2']), entry().index, entry().id, uptimeMs);
+  const call = new SearchCall(
+    ctx,
+    new ArgumentCursor(['@n:[0 1] | old', 'DIALECT', '2']),
+    entry().index,
+    entry().id,
+    uptimeMs,
+  );
   const steps = ftSearch(call);
   while (call.spentMs === 0) steps.next();
   const last = part().tools.docs.keyText(part().documentAt(2));

@@ -1,8 +1,8 @@
 /** Tests wildcard matching and stemming on arbitrary bytes. */
 import { expect, test } from 'vitest';
+import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { STEMMER_MODULES, takeLanguage } from '../../../../src/features/search/languages/languages.ts';
 import { wildcardPattern } from '../../../../src/features/search/query/word-patterns.ts';
-import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 

@@ -4,9 +4,9 @@ import { distance, METRICS, type Metric } from '../../../../src/features/vectors
 import { defaultLevelOf, GRAPH, MIN_GRAPH_ROWS, rowInLayer } from '../../../../src/features/vectors/graph-layout.ts';
 import { HnswBuilder } from '../../../../src/features/vectors/hnsw-builder.ts';
 import { Kernel, SLOT, threadKernel } from '../../../../src/features/vectors/kernel.ts';
-import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { RowDistances } from '../../../../src/features/vectors/row-distances.ts';
 import { CENTRE_SAMPLES } from '../../../../src/features/vectors/row-layout.ts';
+import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
 import { EXACT } from '../../../../src/features/vectors/vector-search.ts';
 import { checkGraphs, clustered, linkAll, randomNumbers } from './graph-checks.ts';
 import { arena, below, COUNT, DIMENSIONS, type Request, random, rows, Table, tables } from './test-table.ts';

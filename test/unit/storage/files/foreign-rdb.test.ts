@@ -251,7 +251,12 @@ describe('unknown data is rejected with advice', () => {
     (out) =>
       eachKey(out, code, write);
   test.each<[string, string, Write, RegExp]>([
-    ['a form in a newer version', 'REDIS0017', keyOf(35, value), /RDB type 35 are not known \(key 'key 0'\).*moving.md/],
+    [
+      'a form in a newer version',
+      'REDIS0017',
+      keyOf(35, value),
+      /RDB type 35 are not known \(key 'key 0'\).*moving.md/,
+    ],
     ['an opcode in a newer version', 'REDIS0017', (out) => out.byte(241), /opcode 241 is not known.*moving.md/],
     ["Redis's opcode of templates in a file of Valkey", 'VALKEY081', (out) => out.byte(242), /opcode 242 is not known/],
     ["Valkey's version behind the other signature", 'REDIS0080', plain, /RDB version 80 is not known/],

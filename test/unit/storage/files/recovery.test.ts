@@ -78,7 +78,8 @@ describe('recovery of one shard', () => {
       const left = files.content(path).length;
       expect(content.subarray(0, left)).toEqual(files.content(path));
       if (left === length) expect(again.warnings).toEqual([]);
-      else expect(again.warnings).toEqual([expect.stringContaining(`${path}: truncated from ${length} to ${left} bytes`)]);
+      else
+        expect(again.warnings).toEqual([expect.stringContaining(`${path}: truncated from ${length} to ${left} bytes`)]);
       expect(new JournalWorld(files.clone(), 1).warnings).toEqual([]);
     }
     expect(lastKept).toBe(5);

@@ -10,8 +10,8 @@ import {
   type StateSource,
 } from '../../../../src/storage/files/data-set.ts';
 import { surveyRecords } from '../../../../src/storage/files/record-survey.ts';
-import { writeRedisGuard, withoutGuardLine } from '../../../../src/storage/files/redis-guard.ts';
-import { findRedisJournal, areRedisFilesUnchanged } from '../../../../src/storage/files/redis-files.ts';
+import { areRedisFilesUnchanged, findRedisJournal } from '../../../../src/storage/files/redis-files.ts';
+import { withoutGuardLine, writeRedisGuard } from '../../../../src/storage/files/redis-guard.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { JournalWorld, placeIn } from './journal-world.ts';
 

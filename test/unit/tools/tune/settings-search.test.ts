@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Trial } from '../../../../src/tools/tune/comparison.ts';
 import { runInterleaved } from '../../../../src/tools/tune/rounds.ts';
 import { type SearchPlan, searchSettings } from '../../../../src/tools/tune/settings-search.ts';
-import { baselineOf, type TrialSettings, defaultChoices } from '../../../../src/tools/tune/trial-settings.ts';
+import { baselineOf, defaultChoices, type TrialSettings } from '../../../../src/tools/tune/trial-settings.ts';
 import {
   configLines,
   doubtsOf,

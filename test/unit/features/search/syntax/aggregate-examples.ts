@@ -5,7 +5,8 @@ const COUNT = 'REDUCE COUNT 0 AS n';
 
 export const STEPS: Section = {
   title: 'Steps of FT.AGGREGATE',
-  introduction: 'The arguments follow `FT.AGGREGATE i`. A reply begins with the number of rows before `LIMIT` and `MAX`.',
+  introduction:
+    'The arguments follow `FT.AGGREGATE i`. A reply begins with the number of rows before `LIMIT` and `MAX`.',
   inputs: ['arguments'],
   answers: ['reply'],
   run: (server, words) => runLines(server, `FT.AGGREGATE i ${words}`),
@@ -17,7 +18,11 @@ export const STEPS: Section = {
       '2 (city rome n 1) (city oslo n 2)',
       'a `SORTABLE` field of hashes comes in lower case, unless it has `UNF` or `CASESENSITIVE`',
     ],
-    [`shoe LOAD 1 @city GROUPBY 1 @city ${COUNT} SORTBY 1 @city`, '2 (city Oslo n 1) (city oslo n 1)', 'a loaded field keeps its case'],
+    [
+      `shoe LOAD 1 @city GROUPBY 1 @city ${COUNT} SORTBY 1 @city`,
+      '2 (city Oslo n 1) (city oslo n 1)',
+      'a loaded field keeps its case',
+    ],
     ['* GROUPBY 0 REDUCE SUM 1 @price', '1 (__generated_aliassumprice 84.5)', ''],
     [`* GROUPBY 1 @city ${COUNT} GROUPBY 0 REDUCE MAX 1 @n AS most`, '1 (most 2)', ''],
     ['* GROUPBY 1 @city LOAD 1 price', /LOAD cannot/, ''],
@@ -66,7 +71,8 @@ export const REDUCERS: Section = {
 
 export const EXPRESSIONS: Section = {
   title: 'Expressions',
-  introduction: 'Expressions are used in `APPLY` and `FILTER`. These examples use the row of key `1`. Times are Unix seconds in UTC.',
+  introduction:
+    'Expressions are used in `APPLY` and `FILTER`. These examples use the row of key `1`. Times are Unix seconds in UTC.',
   inputs: ['expression'],
   answers: ['result'],
   run(server, expression) {

@@ -6,8 +6,7 @@ import { runLines, type Section, UNSUPPORTED } from './examples.ts';
 
 export const LANGUAGES: Section = {
   title: 'Languages',
-  introduction:
-    '`FT.CREATE … LANGUAGE` selects the Snowball stemmer. As in Redis, the stop words remain English.',
+  introduction: '`FT.CREATE … LANGUAGE` selects the Snowball stemmer. As in Redis, the stop words remain English.',
   inputs: ['language', 'document', 'query'],
   answers: ['hits', 'hits in English'],
   run(server, language, word, query) {

@@ -135,7 +135,12 @@ export const NUMBERS: Section = {
     ['*=>[KNN 1 @v $v]=>{$weight: 2}', UNSUPPORTED, UNSUPPORTED, ''],
     ['*=>[KNN 1 @v $v SEARCH_WINDOW_SIZE 9]', SYNTAX, SYNTAX, 'like the other options of `SVS-VAMANA`'],
     ['@v:[VECTOR_RANGE 2 $v]', '1 2', '1 2', 'all vectors within a distance; `L2` distances are squared'],
-    ['@v:[VECTOR_RANGE 2 $v]=>{$EPSILON: 0.5}', '1 2', '1 2', 'a graph search looks further, but applies the same radius'],
+    [
+      '@v:[VECTOR_RANGE 2 $v]=>{$EPSILON: 0.5}',
+      '1 2',
+      '1 2',
+      'a graph search looks further, but applies the same radius',
+    ],
     ['@v:[VECTOR_RANGE 2 $v]=>{$YIELD_DISTANCE_AS: d} blue', '2', '2', ''],
   ],
 };

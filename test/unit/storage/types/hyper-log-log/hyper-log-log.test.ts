@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
+  cachedCardinality,
   denseRegister,
   ElementRegister,
   HeightHistogram,
   isHyperLogLog,
   REGISTERS,
   rememberCardinality,
-  cachedCardinality,
   setDenseRegister,
 } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log.ts';
 import { HyperLogLogScratch } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log-scratch.ts';

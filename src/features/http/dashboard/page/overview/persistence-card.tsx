@@ -31,12 +31,7 @@ function Journal({ info }: { info: InfoFields }) {
   const activity = isRewriting ? 'being rewritten' : 'on';
   const state = isBroken ? 'cannot be written' : isSlow ? 'slow disk' : activity;
   return (
-    <Part
-      title="AOF"
-      state={state}
-      isBad={isBroken || isSlow}
-      progress={isRewriting ? progressOf(info) : undefined}
-    >
+    <Part title="AOF" state={state} isBad={isBroken || isSlow} progress={isRewriting ? progressOf(info) : undefined}>
       <Fact name="Size">{shortBytes(info.number('aof_current_size'))}</Fact>
       <Fact name="Not synced yet">{shortBytes(info.number('aof_unsafe_bytes'))}</Fact>
       <Fact name="Slow syncs">{shortNumber(info.number('aof_delayed_fsync'))}</Fact>

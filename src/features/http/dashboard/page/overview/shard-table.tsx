@@ -16,7 +16,9 @@ function LatchFacts({ before, now }: Snapshots) {
   return (
     <div class="part">
       <dl>
-        <Fact name="Commands per lock acquisition">{commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}</Fact>
+        <Fact name="Commands per lock acquisition">
+          {commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}
+        </Fact>
         <Fact name="Busy time lost to locks">{percent(spinning)}</Fact>
         <Fact name="Clients waiting for locks">{shortNumber(waitingClients)}</Fact>
       </dl>

@@ -6,7 +6,14 @@ import { KeyLink } from '../key-link.tsx';
 import { Refusal } from '../refusal.tsx';
 import { type Login, type Reply, ServerApi } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
-import { commandOf, type IndexInfo, PAGE_ROWS, type SearchRequest, type ResultPage, resultPageOf } from './search-model.ts';
+import {
+  commandOf,
+  type IndexInfo,
+  PAGE_ROWS,
+  type ResultPage,
+  resultPageOf,
+  type SearchRequest,
+} from './search-model.ts';
 
 const SHOWN_BYTES = 200;
 

@@ -59,7 +59,10 @@ function replicasOf(info: InfoFields): TopologyNode[] {
   const offset = info.number('master_repl_offset');
   const replicas = numbered(info, 'slave').filter(([, replica]) => 'offset' in replica);
   return replicas.map(([, replica]): TopologyNode => {
-    const facts = [byteLag(offset - Number(replica['offset'])), `last ack ${shortDuration(Number(replica['lag']))} ago`];
+    const facts = [
+      byteLag(offset - Number(replica['offset'])),
+      `last ack ${shortDuration(Number(replica['lag']))} ago`,
+    ];
     const state = replica['state'] === 'online' ? { facts } : { facts: [], problem: 'full sync' };
     return { address: `${replica['ip']}:${replica['port']}`, role: 'replica', copies: [], ...state };
   });
@@ -80,7 +83,9 @@ export function replicationTopology(info: InfoFields, host: string): Topology {
         copies: [{ ...self, role: 'replica', ...linkState(info, facts) }],
       }
     : { ...self, role: 'master', facts };
-  const note = isReplica ? 'Only the master reports the lag and its other replicas.' : counted(copies.length, 'replica');
+  const note = isReplica
+    ? 'Only the master reports the lag and its other replicas.'
+    : counted(copies.length, 'replica');
   const title = isReplica || copies.length > 0 ? 'Replication' : 'Single server';
   return { title, note, hasSlots: false, groups: [{ title: 'All keys', slots: [], root }] };
 }
