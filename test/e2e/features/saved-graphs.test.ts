@@ -1,5 +1,5 @@
 /** Real servers save the graphs of a vector set and of an index, and restore them after a restart. */
-import { existsSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -140,6 +140,28 @@ test('a server without persistence writes no graph', async () => {
   await fill(server);
   await shutDownAndRestart(server);
   expect(existsSync(cacheOf(server))).toBe(false);
+});
+
+test('a server without persistence leaves the files of another server in its directory alone', async () => {
+  const owner = await start({ appendonly: 'yes' });
+  mkdirSync(cacheOf(owner));
+  for (const name of ['a.tmp', 'b.graph']) writeFileSync(join(cacheOf(owner), name), 'x');
+  await servers.start({ command: SKEIN, directory: owner.directory });
+  expect(filesOf(owner)).toHaveLength(2);
+});
+
+test('a replica keeps its graphs through a full synchronization into hidden databases', async () => {
+  const master = await start({ 'repl-diskless-sync-delay': 0, 'enable-debug-command': 'yes' });
+  const atMaster = await fill(master);
+  const options = { save: '3600 1', 'repl-diskless-load': 'swapdb', replicaof: ['127.0.0.1', master.port] };
+  const first = await start(options);
+  await untilLinked(await first.connect(), COUNT);
+  const client = await (await shutDownAndRestart(first)).connect();
+  await expectRestored(client, 2 * COUNT);
+  const before = Number(await field(client, 'restored_vectors'));
+  await atMaster.must('DEBUG', 'CHANGE-REPL-ID');
+  await atMaster.must('CLIENT', 'KILL', 'TYPE', 'replica');
+  await expectRestored(client, 2 * before);
 });
 
 test('a replica restores its own graphs after a full synchronization', async () => {

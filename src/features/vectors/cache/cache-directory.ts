@@ -30,11 +30,10 @@ export class CacheDirectory {
     this.model = model;
   }
 
-  /** Removes the files that a crash left incomplete, and returns the paths of the complete files. */
-  list(): string[] {
-    const paths = files.list(this.path).map((name) => join(this.path, name));
-    for (const path of paths) if (path.endsWith(SUFFIX.temporary)) files.remove(path);
-    return paths.filter((path) => path.endsWith(SUFFIX.complete));
+  /** Returns the paths of the complete files, or of the temporary files that an interrupted save has left. */
+  list(kind: keyof typeof SUFFIX): string[] {
+    const names = files.list(this.path).filter((name) => name.endsWith(SUFFIX[kind]));
+    return names.map((name) => join(this.path, name));
   }
 
   /** Opens a file, reads its header and calls `use`. Throws DamagedGraphError. */

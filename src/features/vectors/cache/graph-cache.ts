@@ -5,8 +5,9 @@
  *              to PHASE.linking.
  * Invariant 2: the files are only a cache. Any error costs a rebuild and a warning, but never loses data or prevents a
  *              start.
- * Invariant 3: a new file replaces the graph's previous file or an unused file if there is one, so the number of files
- *              never exceeds the greatest number of graphs that existed at one time.
+ * Invariant 3: a new file replaces the graph's previous file or, outside of a load, an unused file, so files of deleted
+ * graphs do not accumulate.
+ * Invariant 4: only a server that has locked its AOF or its snapshot changes the directory.
  */
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -19,7 +20,7 @@ import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
 import { GRAPH, MIN_GRAPH_ROWS, PHASE } from '../graph-layout.ts';
 import { graphsOf, type OpenGraph } from '../open-graph.ts';
 import { VectorRows } from '../vector-rows.ts';
@@ -41,8 +42,16 @@ const MAX_UNSAVED_SHARE = 1 / 16;
 const PAUSE_FACTOR = 30;
 const MIN_PAUSE_MS = 5000;
 const PAUSE_AFTER_ERROR_MS = 60_000;
-/** A file without a graph is kept this long, because a load or an index build may still produce its vectors. */
+/** A graph with fewer unsaved rows is saved when it has not changed for this long. */
+const SETTLED_MS = 5000;
+/** A file without a graph is kept this long after the last load or index build, since its vectors may come back. */
 const UNUSED_FILE_MS = 600_000;
+/** A new graph waits at most this long for its remaining rows. Then it is restored as far as possible, and linked. */
+const MAX_FILLING_MS = 1_800_000;
+/** The interval between rounds while every file belongs to a graph, so that no restore is expected. */
+const ROUND_MS = 1000;
+/** A shutdown abandons the saves after this long, because a supervisor kills a process that takes too long to stop. */
+const MAX_STOP_MS = 5000;
 
 /** A feature that keeps graphs in one arena of each shard. */
 export interface GraphOwner {
@@ -67,6 +76,9 @@ interface LiveGraph {
   readonly linked: number;
   /** GRAPH.changes. */
   readonly changes: number;
+  /** The uptimes at which the cache first saw the graph, and first saw this value of `changes`. */
+  readonly foundMs: number;
+  readonly changedMs: number;
 }
 
 interface CacheEntry extends SavedGraph {
@@ -74,7 +86,7 @@ interface CacheEntry extends SavedGraph {
   graph: number;
   /** GRAPH.changes of that graph at that time. */
   changes: number;
-  /** The uptime at which that graph was last seen. */
+  /** The uptime at which that graph was last seen, or a load was last under way. */
   usedMs: number;
 }
 
@@ -82,21 +94,20 @@ interface CacheEntry extends SavedGraph {
 export class GraphCache {
   private readonly acceptor: Acceptor;
   private readonly state: Float64Array;
-  private readonly directory: CacheDirectory;
+  private directory: CacheDirectory;
   private readonly owners: GraphOwner[] = [];
   private readonly entries = new Set<CacheEntry>();
   private graphs = new Map<number, LiveGraph>();
   private phase: 'starting' | 'serving' | 'stopping' | 'ended' = 'starting';
   private running: Promise<void> | null = null;
+  private nextRoundMs = 0;
   private nextSaveMs = 0;
 
   constructor(acceptor: Acceptor) {
-    const { settings, host } = acceptor;
-    const { parent, directory } = dataSetLocation(settings);
     this.acceptor = acceptor;
     this.state = acceptor.memory.features.vectors!;
-    this.directory = new CacheDirectory(resolve(parent, `${settings.path('dbfilename')}.hnsw`), directory);
-    host.atExit(() => (this.phase = 'ended'));
+    this.directory = this.configuredDirectory();
+    acceptor.host.atExit(() => (this.phase = 'ended'));
   }
 
   addOwner(owner: GraphOwner): void {
@@ -110,7 +121,8 @@ export class GraphCache {
   async start(): Promise<void> {
     let paths: string[] = [];
     await this.attempt(`Cannot read the directory ${this.directory.path}`, async () => {
-      paths = this.directory.list();
+      paths = this.directory.list('complete');
+      for (const path of this.directory.list('temporary')) await this.remove(path);
     });
     for (const path of paths)
       await this.readOrDiscard(path, () => this.directory.read(path, async (_, saved) => this.add(saved, -1, 0)));
@@ -127,7 +139,9 @@ export class GraphCache {
    */
   check(): void {
     const { access, host } = this.acceptor;
-    if (this.phase !== 'serving' || this.running !== null || (access.stateBits() & STATE.loading) !== 0) return;
+    if (this.phase !== 'serving' || this.running !== null) return;
+    if ((access.stateBits() & LOADING_BITS) !== 0) return this.keepUnusedFiles();
+    if (this.uptimeMs() < this.nextRoundMs) return;
     const isEmpty = this.owners.every(({ arenaOf }) => access.spaces.every((ks) => arenaOf(ks).anchor === 0));
     if (isEmpty && this.entries.size === 0 && this.graphs.size === 0) return;
     host.watch((this.running = this.runRound().finally(() => (this.running = null))));
@@ -135,26 +149,49 @@ export class GraphCache {
 
   /** Saves the changed graphs at shutdown. Called when commands can no longer change data. */
   async stop(): Promise<void> {
+    const { host, log } = this.acceptor;
     this.phase = 'stopping';
-    await this.running;
-    await this.findGraphs();
-    await this.saveGraphs(() => true);
+    const saveAll = async (): Promise<void> => {
+      await this.running;
+      await this.findGraphs();
+      await this.saveGraphs(() => true);
+    };
+    const { promise: timeout, resolve: onTimeout } = Promise.withResolvers<'late'>();
+    const timer = host.after(MAX_STOP_MS, () => onTimeout('late'));
+    const saving = saveAll();
+    host.watch(saving);
+    if ((await Promise.race([saving, timeout])) === 'late')
+      log.line('warning', 'Saving the vector graphs took too long, so the next start links their newest vectors again');
+    timer.close();
+    this.phase = 'ended';
   }
 
   private async runRound(): Promise<void> {
-    const previous = this.graphs;
     await this.findGraphs();
     await this.restoreNewGraphs();
+    if (this.isLoading) this.keepUnusedFiles();
     const nowMs = this.uptimeMs();
+    const hasUnusedFiles = this.entries.values().some((entry) => !this.isUsed(entry));
+    this.nextRoundMs = hasUnusedFiles ? 0 : nowMs + ROUND_MS;
     for (const entry of this.entries) {
-      if (this.graphs.has(entry.graph)) entry.usedMs = nowMs;
-      else if (nowMs - entry.usedMs > UNUSED_FILE_MS && !this.isAwaited(entry)) await this.remove(entry.path);
+      if (this.isUsed(entry)) entry.usedMs = nowMs;
+      else if (nowMs - entry.usedMs > UNUSED_FILE_MS) await this.remove(entry.path);
     }
     if (nowMs < this.nextSaveMs) return;
     await this.saveGraphs(
-      ({ identity, linked, changes }, unsaved) =>
-        unsaved >= linked * MAX_UNSAVED_SHARE || previous.get(identity)?.changes === changes,
+      ({ linked, changedMs }, unsaved) => unsaved >= linked * MAX_UNSAVED_SHARE || nowMs - changedMs >= SETTLED_MS,
     );
+  }
+
+  /** True while memory may lack committed data. */
+  private get isBehind(): boolean {
+    const { access, durabilityProvider } = this.acceptor;
+    return (access.stateBits() & LOADING_BITS) !== 0 || durabilityProvider?.isBehind() === true;
+  }
+
+  /** True while the vectors of an unused file may be on their way. */
+  private get isLoading(): boolean {
+    return this.isBehind || this.graphs.values().some(({ isFilling }) => isFilling);
   }
 
   private uptimeMs(): number {
@@ -168,20 +205,14 @@ export class GraphCache {
         await this.whileShared(ks, () => {
           const rows = new VectorRows(owner.arenaOf(ks));
           const isFilling = owner.isFilling(ks);
-          for (const graph of graphsOf(rows.arena)) {
-            const { identity, linked } = graph;
-            const [isNew, changes] = [graph.get(GRAPH.phase) === PHASE.new, graph.get(GRAPH.changes)];
-            graphs.set(identity, {
-              identity,
+          for (const graph of graphsOf(rows.arena))
+            graphs.set(graph.identity, {
               owner,
               ks,
-              shape: shapeOf(rows, graph),
-              isNew,
               isFilling,
-              linked,
-              changes,
+              shape: shapeOf(rows, graph),
+              ...this.progressOf(graph),
             });
-          }
         });
       }
     }
@@ -189,10 +220,20 @@ export class GraphCache {
     this.publishState();
   }
 
+  private progressOf(graph: OpenGraph): Omit<LiveGraph, 'owner' | 'ks' | 'isFilling' | 'shape'> {
+    const { identity, linked } = graph;
+    const [isNew, changes] = [graph.get(GRAPH.phase) === PHASE.new, graph.get(GRAPH.changes)];
+    const [previous, nowMs] = [this.graphs.get(identity), this.uptimeMs()];
+    const changedMs = previous?.changes === changes ? previous.changedMs : nowMs;
+    return { identity, linked, isNew, changes, foundMs: previous?.foundMs ?? nowMs, changedMs };
+  }
+
   // ---- restoring
 
-  private isAwaited(entry: CacheEntry): boolean {
-    return this.graphs.values().some((graph) => graph.isNew && fits(entry, graph));
+  /** Returns true if a new graph should get its remaining rows before it is matched with `candidates`. */
+  private mustWait({ isFilling, foundMs }: LiveGraph, candidates: readonly CacheEntry[]): boolean {
+    if (this.uptimeMs() - foundMs > MAX_FILLING_MS) return false;
+    return this.isBehind ? candidates.length > 0 : isFilling && candidates.some((entry) => !this.isUsed(entry));
   }
 
   private async restoreNewGraphs(): Promise<void> {
@@ -201,7 +242,7 @@ export class GraphCache {
     for (const graph of this.graphs.values()) {
       if (!graph.isNew || this.phase === 'stopping') continue;
       const candidates = [...this.entries].filter((entry) => fits(entry, graph));
-      if (candidates.length > 0 && (graph.isFilling || this.acceptor.durabilityProvider?.isBehind() === true)) continue;
+      if (this.mustWait(graph, candidates)) continue;
       await this.attempt('Cannot restore a vector graph, so it is built again', async () => {
         const access = this.accessTo(graph);
         if (!(await access.shared((open) => open.changePhase(PHASE.new, PHASE.restoring)))) return;
@@ -222,10 +263,9 @@ export class GraphCache {
   /** Restores from the candidate with the most matching nodes. Returns the number of restored rows. */
   private async restoreBest(graph: LiveGraph, access: GraphAccess, candidates: CacheEntry[]): Promise<number> {
     const restorer = await GraphRestorer.prepare(access);
-    const isUsed = (entry: CacheEntry): number => Number(this.graphs.has(entry.graph));
     const [{ entry, estimate }] = candidates
       .map((entry) => ({ entry, estimate: restorer.estimate(entry.header) }))
-      .sort((a, b) => b.estimate - a.estimate || isUsed(a.entry) - isUsed(b.entry));
+      .sort((a, b) => b.estimate - a.estimate || Number(this.isUsed(a.entry)) - Number(this.isUsed(b.entry)));
     if (estimate === 0) return 0;
     let restored = 0;
     await this.readOrDiscard(entry.path, () =>
@@ -233,20 +273,18 @@ export class GraphCache {
     );
     // `changes: restored` counts the restored rows as saved. Saved nodes without a matching row remain as unsaved
     // changes.
-    if (restored > 0 && !isUsed(entry)) Object.assign(entry, { graph: graph.identity, changes: restored });
+    if (restored > 0 && !this.isUsed(entry)) Object.assign(entry, { graph: graph.identity, changes: restored });
     return restored;
   }
 
-  /** Runs `read`. If the file is damaged or unreadable, logs a warning and removes the file. */
+  /** Runs `read`, and logs its failure. Removes a damaged file, but keeps a file that the system cannot read now. */
   private async readOrDiscard(path: string, read: () => Promise<void>): Promise<void> {
     try {
-      await read();
+      await this.attempt(`Cannot read the saved vector graph ${path}`, read);
     } catch (error) {
-      if (!(error instanceof DamagedGraphError || isSystemError(error))) throw error;
-      this.acceptor.log.line(
-        'warning',
-        `Discarding the saved vector graph ${path}: ${error.message}. No data is lost.`,
-      );
+      if (!(error instanceof DamagedGraphError)) throw error;
+      const text = `Discarding the saved vector graph ${path}: ${error.message}. No data is lost.`;
+      this.acceptor.log.line('warning', text);
       await this.remove(path);
     }
   }
@@ -265,34 +303,60 @@ export class GraphCache {
   }
 
   private async saveGraphs(isDue: (graph: LiveGraph, unsaved: number) => boolean): Promise<void> {
-    const { settings, host } = this.acceptor;
-    // A server that writes neither an AOF nor a snapshot has no vectors after a restart.
-    const writesData = ['journal', 'snapshot'].some((purpose) => claimsOf(host).pathOf(purpose) !== '');
-    if (!writesData || !settings.flag('save-vector-graphs')) return;
-    const beganMs = this.uptimeMs();
-    for (const { graph, entry, unsaved } of this.unsavedGraphs()) {
-      if (unsaved < MIN_UNSAVED_CHANGES || !isDue(graph, unsaved)) continue;
-      const failure = `Cannot save a vector graph in ${this.directory.path}, so a restart may have to build it again`;
-      const isSaved = await this.attempt(failure, () => this.save(graph, entry));
-      this.state[CACHE_STATE.hasFailed] = Number(!isSaved);
-      const pauseMs = isSaved
-        ? Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (this.uptimeMs() - beganMs))
-        : PAUSE_AFTER_ERROR_MS;
-      this.nextSaveMs = this.uptimeMs() + pauseMs;
-      if (!isSaved) return;
+    if (!this.ownsDirectory || !this.acceptor.settings.flag('save-vector-graphs')) return;
+    if (this.configuredDirectory().path !== this.directory.path) {
+      this.directory = this.configuredDirectory();
+      this.entries.clear();
     }
+    const due = this.unsavedGraphs().filter(
+      (one) => one.unsaved >= MIN_UNSAVED_CHANGES && isDue(one.graph, one.unsaved),
+    );
+    if (due.length === 0) return;
+    const beganMs = this.uptimeMs();
+    const failure = `Cannot save a vector graph in ${this.directory.path}, so a restart may have to build it again`;
+    let hasFailed = false;
+    // The smallest graphs come first, because a failure ends the round, and a full disk may still have space for them.
+    for (const { graph, entry } of due.sort((a, b) => a.graph.linked - b.graph.linked)) {
+      hasFailed = !(await this.attempt(failure, () => this.save(graph, entry)));
+      if (hasFailed || this.phase === 'ended') break;
+    }
+    this.state[CACHE_STATE.hasFailed] = Number(hasFailed);
+    const pauseMs = Math.max(
+      PAUSE_FACTOR * (this.uptimeMs() - beganMs),
+      hasFailed ? PAUSE_AFTER_ERROR_MS : MIN_PAUSE_MS,
+    );
+    this.nextSaveMs = this.uptimeMs() + pauseMs;
   }
 
   private async save(graph: LiveGraph, previous: CacheEntry | undefined): Promise<void> {
     const bytes = 4 * graph.linked * listWordsOf(graph.shape.m, 1);
     const saved = await this.directory.create(bytes, (file) => saveGraph(this.accessTo(graph), file));
-    const replaced =
-      previous ?? this.entries.values().find((entry) => !this.graphs.has(entry.graph) && !this.isAwaited(entry));
+    const replaced = previous ?? this.entries.values().find((entry) => !this.isUsed(entry) && !this.isLoading);
     this.add(saved, graph.identity, graph.changes);
     if (replaced !== undefined) await this.remove(replaced.path);
   }
 
   // ---- files
+
+  /** Returns the directory that the current settings name. CONFIG SET can change `dir` and `dbfilename`. */
+  private configuredDirectory(): CacheDirectory {
+    const { settings } = this.acceptor;
+    const { parent, directory } = dataSetLocation(settings);
+    return new CacheDirectory(resolve(parent, `${settings.path('dbfilename')}.hnsw`), directory);
+  }
+
+  /** False for a server that writes neither an AOF nor a snapshot. It may share its directory with another server. */
+  private get ownsDirectory(): boolean {
+    return ['journal', 'snapshot'].some((purpose) => claimsOf(this.acceptor.host).pathOf(purpose) !== '');
+  }
+
+  private isUsed(entry: CacheEntry): boolean {
+    return this.graphs.has(entry.graph);
+  }
+
+  private keepUnusedFiles(): void {
+    for (const entry of this.entries) entry.usedMs = this.uptimeMs();
+  }
 
   private add(saved: SavedGraph, graph: number, changes: number): void {
     this.entries.add({ ...saved, graph, changes, usedMs: this.uptimeMs() });
@@ -301,7 +365,8 @@ export class GraphCache {
 
   private async remove(path: string): Promise<void> {
     for (const entry of this.entries) if (entry.path === path) this.entries.delete(entry);
-    await this.attempt(`Cannot remove the saved vector graph ${path}`, () => rm(path, { force: true }));
+    if (this.ownsDirectory)
+      await this.attempt(`Cannot remove the saved vector graph ${path}`, () => rm(path, { force: true }));
     this.publishState();
   }
 
@@ -360,7 +425,8 @@ export class GraphCache {
       rows,
       shared: stepUnder((run) => this.whileShared(ks, run)),
       exclusive: stepUnder(async (run) => {
-        if (this.phase !== 'ended') await underAllLatchesSoon(this.acceptor.access, run);
+        const { latches, latchPriority } = this.acceptor.access;
+        if (this.phase !== 'ended') await underAllLatchesSoon({ latches: [latches[ks.shard]], latchPriority }, run);
       }),
     };
   }

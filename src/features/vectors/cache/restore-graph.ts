@@ -31,6 +31,8 @@ import {
  * and must be rebuilt.
  */
 const MIN_MATCHED_SHARE = 1 / 2;
+/** A file is rejected if none of this many samples matches. Each graph tests each file, so rejection must be cheap. */
+const QUICK_SAMPLES = 10;
 
 /** The nodes of a file. The arrays are indexed by node. */
 interface Nodes {
@@ -67,10 +69,17 @@ export class GraphRestorer {
 
   /** Estimates from the samples in a header how many rows its file would restore. Returns 0 for an unusable file. */
   estimate(header: Int32Array): number {
+    const nodes = header[HEADER.nodes];
+    if (this.list.count < nodes * MIN_MATCHED_SHARE) return 0;
     let hits = 0;
-    for (let at = HEADER.samples; at < header.length; at += 2) if (this.index.has(header[at], header[at + 1])) hits++;
-    const share = Math.min(hits / SAMPLES, this.list.count / header[HEADER.nodes]);
-    return share < MIN_MATCHED_SHARE ? 0 : share * header[HEADER.nodes];
+    for (let sample = 0; sample < SAMPLES; sample++) {
+      if (sample === QUICK_SAMPLES && hits === 0) return 0;
+      // The odd stride spreads the first samples over the whole file.
+      const at = HEADER.samples + 2 * ((13 * sample) % SAMPLES);
+      if (this.index.has(header[at], header[at + 1])) hits++;
+    }
+    // The margin covers the sampling error. `restore` counts the matching nodes exactly.
+    return hits < (SAMPLES * MIN_MATCHED_SHARE) / 2 ? 0 : Math.min(this.list.count, (nodes * hits) / SAMPLES);
   }
 
   /**
