@@ -1,7 +1,7 @@
 /**
  * The restart of a server with many vectors: the time until it is ready, and the latency of queries from then on,
- * relative to their latency in the server that built the graph. It covers a vector set beside Redis 8.8, and an FT index
- * (the Redis build used here has no search module). It takes about 20 minutes, most of it to build the graphs.
+ * relative to their latency in the server that built the graph. It covers a vector set beside Redis 8.8, and an FT
+ * index (the reference build of Redis has no search module). It takes about 20 minutes, mostly to build the graphs.
  *
  *   npm run bench -- vector-restart [--vectors 1000000] [--rounds 5] [--keep DIRECTORY]
  *

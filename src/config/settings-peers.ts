@@ -61,7 +61,7 @@ const IGNORED = [
     '1mb',
     0,
     LONG_MAX,
-    `Replication lag in bytes at which a slot migration pauses writes. ${OWN_SWITCH}`,
+    `Unsent bytes at which a slot migration pauses writes. ${OWN_SWITCH}`,
   ),
   size(
     'slot-migration-max-failover-repl-bytes',

@@ -111,7 +111,8 @@ export function banned(source: Source): string[] {
 export function misshapen(source: Source): string[] {
   const complaints: string[] = [];
   const name = basename(source.path);
-  const lines = source.text.split('\n').length;
+  // Comments do not count, so that nobody shortens an explanation to meet the limit.
+  const lines = source.text.split('\n').filter((line) => !/^\s*(\/\*|\*|\/\/)/.test(line)).length;
   if (lines > MAX_LINES && !GENERATED.test(source.path)) complaints.push(`${source.path}: ${lines} lines`);
   if (/\b(TO[D]O|FIX[M]E)\b/.test(source.text)) complaints.push(`${source.path}: unfinished work`);
   if (/^(utils?|helpers?|common|misc|index)\.|[-.]utils?\./.test(name)) complaints.push(`${source.path}: says nothing`);

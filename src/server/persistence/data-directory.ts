@@ -58,7 +58,7 @@ export function hasNoDirectory(settings: SettingsStore): boolean {
 }
 
 /**
- * The storage options that a feature (Raft, cluster mode) determines. They are fixed before the files are opened and
+ * The storage options that a feature determines. They are fixed before the files are opened and
  * the shared memory is allocated.
  */
 export interface DataMode {

@@ -1,6 +1,6 @@
 /**
  * The operations that the core requires of a value type. They let the core delete, expire, evict, rename, copy, dump,
- * save, replicate and migrate a key of the type, and read it from a snapshot. Strings have no DataType, because they
+ * save, replicate and move a key of the type, and read it from a snapshot. Strings have no DataType, because they
  * are stored in their entries.
  */
 

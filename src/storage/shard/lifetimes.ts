@@ -25,7 +25,7 @@ function averageLifetime(ks: Keyspace, db: number, nowMs: number): number {
   const samples = Math.min(keys, SAMPLES);
   let sum = 0;
   for (let i = 0; i < samples; i++) {
-    // The samples are spread evenly over the expiry heap, because earlier expiry times cluster at its front.
+    // The samples are spread evenly over the expiry heap, because earlier expiry times gather at its front.
     const expiry = ks.expiries.expiryAt(db, Math.floor(((i + 0.5) * keys) / samples));
     sum += Math.max(0, expiry - nowMs);
   }

@@ -25,7 +25,7 @@ export interface TopologyNode {
   /** The ports; 0 means none. */
   port: number;
   tlsPort: number;
-  /** The port for node-to-node traffic (the cluster bus). */
+  /** The port for node-to-node traffic. */
   busPort?: number;
   /** The id of the node's master, or null if the node is a master. */
   master: string | null;
@@ -65,8 +65,8 @@ export interface Topology {
   /** The worker that serves the connections of each node, indexed by Session.nodePort. */
   workers: number[];
   /**
-   * Whether the cluster is up, and this node's migrating and importing slots, each with the id of the other node. Set
-   * only in cluster mode.
+   * The state of the cluster, and the slots that are leaving or entering this node, each with the id of the other node.
+   * Set only in cluster mode.
    */
   bus?: { isUp: boolean; migrating: [number, string][]; importing: [number, string][] };
 }

@@ -12,8 +12,8 @@ import { infoNumber, untilRetired } from '../../support/worker-churn.ts';
 const HELD_BACK: Plant[] = [
   {
     file: 'src/engine/dispatch/waiting/waiting-commands.ts',
-    text: 'large.use(item.privates);',
-    replacement: `if (item.session === null && server.settings.number('hz') === 11) return false; large.use(item.privates);`,
+    text: 'large.attachPrivates(item.privates);',
+    replacement: `if (item.session === null && server.settings.number('hz') === 11) return false; large.attachPrivates(item.privates);`,
   },
   {
     file: 'src/server/worker/worker-thread.ts',

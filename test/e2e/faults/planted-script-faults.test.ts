@@ -43,10 +43,10 @@ const ONE_BLOCK_NOT_UNDONE: Plant[] = [
   SLOW,
   {
     file: 'native-free-shm/snapshots/undo-log.ts',
-    text: 'if ((states[note] & OLD) !== 0) this.restore(note);',
+    text: 'if ((states[entry] & OLD) !== 0) this.restore(entry);',
     replacement: `{
       const spared = states.findIndex((state) => (state & OLD) !== 0);
-      if ((states[note] & OLD) !== 0 && note !== spared) this.restore(note);
+      if ((states[entry] & OLD) !== 0 && entry !== spared) this.restore(entry);
     }`,
   },
 ];

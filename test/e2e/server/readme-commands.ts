@@ -19,7 +19,7 @@ export const canIsolateNetwork = (): boolean =>
 
 export const readmeProgram = (): string => /^```js\n(.*?)^```$/ms.exec(README)![1];
 
-/** Returns the commands of the README and the tour: the lines of shell blocks and the inline `npm` and `npx` commands. */
+/** Returns the commands of the README and the tour: shell blocks, and inline `npm` and `npx` commands. */
 function readmeCommands(isClone: boolean): string[] {
   const found = [...(README + TOUR).matchAll(/^```sh\n(.*?)^```$|`(np[mx] [^`]*)`/gms)];
   const lines = found.flatMap(([, block, inText]) => (block ?? inText).split('\n'));

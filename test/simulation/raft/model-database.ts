@@ -19,7 +19,7 @@ import {
 } from './simulation-parts.ts';
 
 export const MODEL_PARTS: NodeDeps = {
-  script: 'raft:simulate',
+  script: 'test:long -- raft-simulate',
   newDisk: () => new ModelDisk(),
   newDatabase: (process) => new ModelDatabase(process),
 };

@@ -29,7 +29,7 @@ import {
 } from './simulation-parts.ts';
 
 export const REAL_PARTS: NodeDeps = {
-  script: 'raft:simulate-real',
+  script: 'test:long -- raft-simulate-real',
   newDisk: () => new RealDisk(),
   newDatabase: (process) => new RealDatabase(process),
 };

@@ -291,7 +291,7 @@ export class GraphCache {
 
   // ---- saving
 
-  /** Returns each graph that is large enough to be saved, with its file and the number of changes that the file lacks. */
+  /** Returns each graph that is large enough to be saved, with its file and its number of unsaved changes. */
   private unsavedGraphs(): { graph: LiveGraph; entry: CacheEntry | undefined; unsaved: number }[] {
     const entries = new Map(this.entries.values().map((entry) => [entry.graph, entry]));
     return [...this.graphs.values()]

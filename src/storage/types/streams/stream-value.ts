@@ -193,7 +193,7 @@ export class Streams implements ValueKind {
     let expectedBytes = 0;
     if (this.length(root) === 0) this.dropDeleted(root);
     let node = tree.last(nodesRoot) ? tree.entry() : 0;
-    if (node !== 0 && !this.hasSpaceForEntry(node, bytes, maxBytes) && !this.beginsAtOrAfter(node, id)) {
+    if (node !== 0 && !this.hasSpaceForEntry(node, bytes, maxBytes) && !this.beginsNotBefore(node, id)) {
       expectedBytes = Math.min(nodes.bytes(node), maxBytes, MAX_PREALLOCATED_BYTES);
       this.exchange(nodesRoot, node, nodes.shrinkFull(node));
       node = 0;
@@ -237,7 +237,7 @@ export class Streams implements ValueKind {
    * Returns true, and opens the node's master entry, if the node's first id is not before `id`. Redis can create such
    * nodes. A new node for `id` would sort before this node, so the entry must be added to this node even if it is full.
    */
-  private beginsAtOrAfter(node: number, id: StreamId): boolean {
+  private beginsNotBefore(node: number, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
     if (this.other.compare(id) < 0) return false;
     this.nodes.openMaster(node);
