@@ -26,7 +26,7 @@ describe('INFO', () => {
     expect(titles()).toBe(usual);
     expect(titles('default')).toBe(usual);
     expect(titles('ALL')).toBe(
-      `${usual.replace('# Errorstats', '# Search # Commandstats # Latencystats # Errorstats')} # Shards # Load`,
+      `${usual.replace('# Errorstats', '# Search # Vectors # Commandstats # Latencystats # Errorstats')} # Shards # Load`,
     );
     expect(titles('everything')).toBe(titles('all'));
     expect(titles('keyspace', 'Server')).toBe('# Server # Keyspace');

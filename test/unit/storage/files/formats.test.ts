@@ -141,7 +141,7 @@ describe('lines', () => {
   });
 
   test.each([
-    ['file a seq 1 type i', 'no end'],
+    ['file a seq 1 type i', 'does not end with a newline'],
     ['', 'Found an empty AOF manifest'],
     ['file a seq 1 type i\n\n', 'line 2: Invalid AOF manifest file format'],
     ['file a seq 1 type i newkey\n', 'line 1: Invalid AOF manifest file format'],
