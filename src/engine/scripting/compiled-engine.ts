@@ -59,6 +59,8 @@ const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
  */
 const COMPILE_TIMEOUT_MS = 10_000;
 const COMPILE_TIMEOUT = 'the source takes too long to compile';
+/** Only a syntax error has a line number. The other errors of the compiler are about time and memory. */
+const SYNTAX_ERROR = /^\w+:\d+:/;
 const IS_RUNNING = 'a script is running';
 /** The min heap memory that a compiled script takes, as measured. */
 const BYTES_PER_SCRIPT = 3000;
@@ -259,8 +261,20 @@ export class CompiledEngine implements ScriptEngine {
 
   // ---- functions
 
+  /**
+   * Redis compiles the whole code of a library, and Valkey 9.1 only the part before the first zero byte. That part is
+   * used if the whole code has a syntax error. The choice depends on the code alone, so every later load repeats it.
+   */
+  private compileLibrary(code: Buffer): LuaFunction | string {
+    const whole = this.compile(code, FUNCTION, this.loading);
+    const zeroAt = code.indexOf(0);
+    if (typeof whole !== 'string' || zeroAt < 0 || !SYNTAX_ERROR.test(whole)) return whole;
+    const prefix = this.compile(code.subarray(0, zeroAt), FUNCTION, this.loading);
+    return typeof prefix === 'string' ? whole : prefix;
+  }
+
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string {
-    const main = this.compile(code, FUNCTION, this.loading);
+    const main = this.compileLibrary(code);
     if (typeof main === 'string') return `ERR Error compiling function: ${main}`;
     const heapBefore = heapBytes();
     const functions = this.register(main, timeoutMs);

@@ -79,3 +79,25 @@ test.runIf(referenceServer('redis-8.8'))('WAIT, WAITAOF and FAILOVER do not rely
   await infoBecomes(master, 'master_failover_state', 'no-failover');
   expect([await infoField(master, 'role'), await infoField(replica, 'role')]).toEqual(['master', 'slave']);
 });
+
+test.runIf(referenceServer('valkey-9.1'))('a library that Valkey compiles only up to a zero byte works', async () => {
+  const [master, replica] = await startPair('valkey-9.1');
+  const code =
+    "#!lua name=cut\nredis.register_function{function_name='f', callback=function() return 7 end, flags={'no-writes'}}\0x";
+  const expectLibrary = async (): Promise<void> => {
+    expect(await replica.call('FCALL_RO', 'f', 0)).toBe(7);
+    expect(await replica.must('FUNCTION', 'LIST', 'WITHCODE')).toEqual(
+      await master.must('FUNCTION', 'LIST', 'WITHCODE'),
+    );
+  };
+  await master.must('FUNCTION', 'LOAD', code);
+  expect(await master.must('WAIT', 1, TIMEOUT_MS / 10)).toBe(1);
+  await expectLibrary();
+  await replica.must('REPLICAOF', 'NO', 'ONE');
+  for (const reload of ['RELOAD', 'LOADAOF']) {
+    await replica.must('DEBUG', reload);
+    await expectLibrary();
+  }
+  await replica.must('FUNCTION', 'RESTORE', String(await master.must('FUNCTION', 'DUMP')), 'FLUSH');
+  await expectLibrary();
+});

@@ -89,3 +89,20 @@ test('a script that calls INFO after a new library was stored can still be stopp
   engine.define('s', Buffer.from("redis.call('info') for i = 1, 1e6 do end"));
   expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(OUTCOME.stopped);
 });
+
+test('a library ends at its first zero byte only if the whole code has a syntax error', () => {
+  const register = (name: string): string => `redis.register_function('${name}', function() end)`;
+  const functionsOf = (rest: string): string[] | string => {
+    const memory = createScriptStore(2 ** 20);
+    const code = Buffer.from(`#!lua name=zero\n${register('f')}${rest}`);
+    const added = new Thread(memory, 0).runtime.libraries.add(code, false, NO_LIMIT);
+    if (typeof added === 'string') return added;
+    // Another thread loads the stored code, as after a restart.
+    const { libraries } = new Thread(memory, 0).runtime;
+    libraries.sync();
+    return libraries.functionsOf('zero').map(({ name }) => name);
+  };
+  expect(functionsOf(`\0\n${register('g')}`)).toEqual(['f']);
+  expect(functionsOf(` local text = '\0' ${register('g')}`)).toEqual(['f', 'g']);
+  expect(functionsOf(" local text = '\0'\n)")).toContain("user_function:3: unexpected symbol near ')'");
+});
