@@ -10,12 +10,15 @@ import {
 import { FAR_FUTURE_MS, MixedValues, TYPE_NAMES, type Words } from '../../support/mixed-values.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
+import { IMPORTERS } from './imported-values.ts';
 
 /** Every sixteenth key is in this database. */
 const OTHER_DB = 9;
 const PIPELINE_BYTES = 1 << 20;
 const DIMENSIONS = 8;
 const BYTES_PER_INDEXED_DOCUMENT = 50_000;
+/** The sizes of imported values. Only the last one exceeds the buffers of the file readers. */
+const IMPORTED_BYTES = [100, 70_000, 1_200_000];
 const LIBRARY = "#!lua name=lifecycle\nredis.register_function('answer', function() return 42 end)";
 
 /** Ranges of element counts and element lengths, and the share of each type's bytes that such values get. */
@@ -97,6 +100,7 @@ export class LargeDataSet {
   /** Adds keys whose names and elements have about `bytes` in total. Rejects on any error reply. */
   async add(client: RespClient, bytes: number): Promise<void> {
     await send(client, this.indexedDocuments(bytes / BYTES_PER_INDEXED_DOCUMENT));
+    await this.addImported(client);
     for (const shape of SHAPES)
       for (const type of TYPE_NAMES)
         await send(client, this.values(type, shape, (shape.share * bytes) / TYPE_NAMES.length));
@@ -116,6 +120,16 @@ export class LargeDataSet {
       probes: await checkedPipeline(client, [...this.probes, ['FUNCTION', 'LIST', 'WITHCODE']]),
       digest: await client.must('DEBUG', 'DIGEST'),
     };
+  }
+
+  /** Adds each imported form in each size, and a copy of each Bloom filter that is made from Skein's own chunks. */
+  private async addImported(client: RespClient): Promise<void> {
+    for (const [form, commandsFor] of Object.entries(IMPORTERS))
+      for (const bytes of IMPORTED_BYTES) {
+        const key = `${form}:${this.keys++}`;
+        await send(client, commandsFor(this.random, key, bytes));
+        if (form === 'redis-filter') await copyFilter(client, key, `copied-filter:${this.keys++}`);
+      }
   }
 
   private *values(type: string, shape: (typeof SHAPES)[number], bytes: number): Generator<Words> {
@@ -158,6 +172,15 @@ export class LargeDataSet {
       yield ['JSON.SET', `indexed:JSON:${n}`, '$', JSON.stringify(json)];
       yield ['EXEC'];
     }
+  }
+}
+
+async function copyFilter(client: RespClient, source: string, target: string): Promise<void> {
+  for (let iterator = 0; ; ) {
+    const [next, chunk] = (await client.must('BF.SCANDUMP', source, iterator)) as [number, string];
+    if (next === 0) return;
+    await client.must('BF.LOADCHUNK', target, next, chunk);
+    iterator = next;
   }
 }
 
