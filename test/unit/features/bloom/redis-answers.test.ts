@@ -102,6 +102,12 @@ describe.runIf(DATA.isThere)(`RedisBloom${DATA.note}`, () => {
   });
 });
 
+test.each([false, true])('NONSCALING overrides EXPANSION in BF.INSERT (as a record: %s)', (replays) => {
+  const server = new BloomServer({ replays });
+  expect(server.call('BF.INSERT b NONSCALING EXPANSION 2 ITEMS a')).toEqual([1]);
+  expect(server.call('BF.INFO b EXPANSION')).toEqual([null]);
+});
+
 test('a record with abbreviated options, or with sizes beyond the limits, applies', () => {
   const server = new BloomServer({ replays: true });
   const lines = ['BF.INSERT a CAP 7 ERR 0.1 EXP 3 I x', 'BF.RESERVE b 1e-30 5', 'BF.RESERVE c 0.001 1073741824'];
