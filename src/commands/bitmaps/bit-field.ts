@@ -46,7 +46,10 @@ interface FieldOperation {
 function typeArgument(args: Args, index: number, reply: ReplyWriter): number {
   const start = args.starts[index];
   const letter = args.length(index) > 0 ? args.buf[start] : 0;
-  const bits = parseInteger(args.buf, start + 1, args.ends[index]);
+  // As in Redis, a zero byte ends the type.
+  let end = start;
+  while (end < args.ends[index] && args.buf[end] !== 0) end++;
+  const bits = parseInteger(args.buf, start + 1, end);
   if (letter === LETTER_I && bits >= 1 && bits <= 64) return -bits;
   if (letter === LETTER_U && bits >= 1 && bits <= 63) return bits;
   reply.error(BAD_TYPE);

@@ -16,7 +16,7 @@ import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import { NO_FIELD_EXPIRY } from '../../storage/types/hashes/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, storeHash, writeHash } from './hash-access.ts';
-import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
+import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 
 const NX = 1;
 const XX = 2;
@@ -100,7 +100,7 @@ function conditionAt(args: Args, at: number): number {
  * Parses the FIELDS block into `block`, and the optional condition before or after it. Returns the condition, 0 if
  * there is none, or -1 after an error reply.
  */
-function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): number {
+function readCondition(ctx: CommandContext, args: Args, block: FieldBlock, reply: ReplyWriter): number {
   let condition = 0;
   for (let i = 3; i < args.count; i++) {
     if (args.equalsIgnoreCase(i, 'fields')) {
@@ -109,11 +109,12 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
       continue;
     }
     const found = conditionAt(args, i);
-    if (found === 0 || (condition !== 0 && condition !== found)) {
+    // Valkey 9.1 accepts XX together with GT or LT, and keeps both in its record.
+    if (found === 0 || (condition !== 0 && condition !== found && !ctx.isRecord)) {
       reply.error(found === 0 ? `ERR unknown argument: ${args.text(i)}` : 'ERR Multiple condition flags specified');
       return -1;
     }
-    condition = found;
+    condition |= found;
   }
   return block.isComplete(reply) ? condition : -1;
 }
@@ -123,17 +124,9 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
  * field without an expiry counts as having an infinite TTL.
  */
 function isAllowed(condition: number, expiry: number, present: number): boolean {
-  switch (condition) {
-    case NX:
-      return present === NO_FIELD_EXPIRY;
-    case XX:
-      return present !== NO_FIELD_EXPIRY;
-    case GT:
-      return present !== NO_FIELD_EXPIRY && expiry > present;
-    case LT:
-      return present === NO_FIELD_EXPIRY || expiry < present;
-  }
-  return true;
+  if (present === NO_FIELD_EXPIRY) return (condition & (XX | GT)) === 0;
+  const unmet = NX | (expiry > present ? 0 : GT) | (expiry < present ? 0 : LT);
+  return (condition & unmet) === 0;
 }
 
 /** Runs HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT. */
@@ -149,7 +142,7 @@ export function expireFields(
   const expiry = fieldExpiry(ctx, args, 2, name, isRelative ? ctx.nowMs : 0, unitMs, reply);
   if (Number.isNaN(expiry)) return;
   const block = new FieldBlock();
-  const condition = readCondition(args, block, reply);
+  const condition = readCondition(ctx, args, block, reply);
   if (condition < 0) return;
   const { count } = block;
   if (ctx.entry === 0) return replyMissing(count, reply);
@@ -247,7 +240,8 @@ function replyOutcomes(count: number, reply: ReplyWriter): void {
 
 export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!writeHash(ctx, reply)) return;
-  const count = fieldCount(args, 2, 1, NOT_POSITIVE, reply);
+  // Valkey 9.1 accepts any word in place of FIELDS, and keeps it in its record.
+  const count = (ctx.isRecord ? countAfter : fieldCount)(args, 2, 1, NOT_POSITIVE, reply);
   if (count === 0) return;
   if (ctx.entry === 0) return replyMissing(count, reply);
   const { hashes } = ctx.ks.values;

@@ -52,11 +52,15 @@ class FieldOptions {
     this.removesExpiries = this.keepsExpiries = this.onlyNew = this.onlyPresent = false;
     this.onlyNewKey = this.onlyPresentKey = false;
     this.block = new FieldBlock();
+    // Valkey 9.1 accepts a repeated lifetime, reads only the last one, and keeps the others in its record.
+    let recordedTime: [at: number, unitMs: number, isRelative: boolean] | null = null;
     for (let i = 2; i < args.count; i++) {
       const time = TIMES.find(([word]) => args.equalsIgnoreCase(i, word));
       if (args.equalsIgnoreCase(i, 'fields')) {
         i = this.block.read(args, i, sets ? 2 : 1, 'ERR invalid number of fields', reply);
         if (i === 0) return false;
+      } else if (time !== undefined && ctx.isRecord) {
+        recordedTime = [++i, time[1], time[2]];
       } else if (time !== undefined) {
         if (this.hasExpiry()) return this.conflict(sets, reply);
         i++;
@@ -65,7 +69,7 @@ class FieldOptions {
         if (this.hasExpiry()) return this.conflict(sets, reply);
         this.removesExpiries = true;
       } else if (sets && args.equalsIgnoreCase(i, 'keepttl')) {
-        if (this.hasExpiry()) return this.conflict(sets, reply);
+        if (this.hasExpiry() && !ctx.isRecord) return this.conflict(sets, reply);
         this.keepsExpiries = true;
       } else if (sets && (args.equalsIgnoreCase(i, 'fnx') || args.equalsIgnoreCase(i, 'fxx'))) {
         if (!this.readCondition(args, i, reply)) return false;
@@ -77,6 +81,7 @@ class FieldOptions {
         return false;
       }
     }
+    if (recordedTime !== null && !this.readTime(ctx, args, ...recordedTime, sets, reply)) return false;
     if (this.onlyNewKey && this.onlyPresentKey) {
       reply.error(ERR.SYNTAX);
       return false;

@@ -49,9 +49,9 @@ export function exactArgument(args: Args, index: number, reply: ReplyWriter): bi
   return value;
 }
 
-/** Returns true if argument `index` is this single ASCII character. */
+/** Returns true if argument `index` is this single ASCII character. As in Redis, a zero byte ends the argument. */
 export function isCharacterArgument(args: Args, index: number, character: string): boolean {
-  return args.length(index) === 1 && args.buf[args.starts[index]] === character.charCodeAt(0);
+  return args.equalsIgnoreCase(index, character);
 }
 
 /** Returns argument `index` for use in an error message, truncated at the first NUL byte as in Redis. */

@@ -24,13 +24,24 @@ const ZERO_BYTES = [
   '? ZSCORE z a',
   'SORT l ALPHA STORE\0x sorted',
   '? LLEN sorted',
+  'XADD s MAXLEN =\0x 5 1-1 f v',
+  'XGROUP CREATE s g $\0x',
+  'XGROUP SETID s g -\0x',
+  '? XINFO GROUPS s',
 ];
 const LINES: Record<string, string[]> = {
-  'redis-8.8': ['SET u 1', 'SET u 2 IFEQ 1 XX', '? GET u', 'SET u 3 IFNE 1 IFNE 1', 'SET v 4 IFNE 1 NX', '? MGET u v'],
+  'redis-8.8': [
+    ...['SET u 1', 'SET u 2 IFEQ 1 XX', '? GET u', 'SET u 3 IFNE 1 IFNE 1', 'SET v 4 IFNE 1 NX', '? MGET u v'],
+    ...['BITFIELD bits SET u8\0x 0 97', '? GET bits'],
+  ],
   'valkey-9.1': [
     ...['HSET h a 1 b 2 c 3', 'HPEXPIREAT h 140737488355328 FIELDS 1 a', 'HSETEX h PXAT 281474976710661 FIELDS 1 b 3'],
     ...['? HPEXPIRETIME h FIELDS 2 a b', 'HPEXPIREAT h 4611686018427387904 FIELDS 1 c', '? HMGET h a b c'],
     ...['MSETEX 1 m 1 EX 1000 EX 2000', '? PEXPIRETIME m', 'HGETDEL h other 1 a', '? HLEN h'],
+    ...['HSETEX t PXAT x PXAT 4000000000000 FIELDS 1 a 1', 'HSETEX t KEEPTTL KEEPTTL FIELDS 1 a 2'],
+    ...['HSETEX t EX 5 EX 1000 FIELDS 1 b 1', '? HPEXPIRETIME t FIELDS 2 a b', '? HGET t a'],
+    ...['HSETEX p EX 1000 FIELDS 1 a 1', 'HPERSIST p other 1 a', '? HPEXPIRETIME p FIELDS 1 a'],
+    ...['HSETEX p EX 1000 FIELDS 1 b 1', 'HEXPIRE p 500 XX LT FIELDS 2 a b', '? HPEXPIRETIME p FIELDS 2 a b'],
   ],
 };
 
