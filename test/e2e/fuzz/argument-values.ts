@@ -125,6 +125,8 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/ encoding$/, { ordinary: words('u8 i8 u4 i32'), extreme: words('i64 u63 u64 i1 u1 i53 u54') }],
   [/ pattern$/, only('#', 'nosort', 'plain:string{*}', 'cache:string{*}', 'cache:hash{*}->a', 'plain:hash{*}->b')],
   [/^pfdebug subcommand$/, only('TODENSE', 'GETREG', 'DECODE', 'ENCODING')],
+  // These are the digests of `12` and `a`.
+  [/ ifd(eq|ne)-digest$/, { ...TEXTS, ordinary: words('7ecd2e572c949f74 E6C632B61E964E1F') }],
   [/ script$/, only(SCRIPT)],
   [/ function-code$/, only(LIBRARY, library('first', 1), library('second', 2))],
   [/ (function|library-name)$/, only('first', 'second')],

@@ -19,6 +19,8 @@ export interface DataItem {
 export type DataItems = Map<string, DataItem>;
 
 export interface Difference {
+  /** The name of the item in DataItems. */
+  readonly name: string;
   readonly key: string;
   readonly text: string;
 }
@@ -162,7 +164,7 @@ export function differencesOf(expected: DataItems, found: DataItems): Difference
     const item = (want ?? have)!;
     if (want?.digest === have?.digest || (!(want && have) && item.expiresAt <= nowMs)) continue;
     const [wanted, had] = [want, have].map((one) => one?.digest.slice(0, 1500) ?? 'nothing');
-    differences.push({ key: item.key, text: `${name.slice(0, 200)}\n  expected ${wanted}\n  found    ${had}` });
+    differences.push({ name, key: item.key, text: `${name.slice(0, 200)}\n  expected ${wanted}\n  found    ${had}` });
   }
   return differences;
 }

@@ -10,29 +10,20 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
-import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
+import { type ReferenceName, referenceServer } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 import { SeededChoice } from '../differential/seeded-choice.ts';
-import { untilShown } from '../replication/info-waits.ts';
-import { infoField } from '../replication/scripted-master.ts';
-import { DATABASES } from './argument-values.ts';
-import { differencesOf, readPortableData } from './data-digests.ts';
 import { OddCommandGenerator } from './odd-commands.ts';
+import { PeerGroup } from './peer-group.ts';
 import { RoundSteps, type Step } from './round-steps.ts';
 import { collectPayloads, type Words } from './sample-keys.ts';
 
 /** With 0 there is one run. Otherwise runs with the next seeds follow until the time is over. */
 const SECONDS = Number(process.env['FUZZ_SECONDS'] ?? 0);
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? (SECONDS > 0 ? 300 : 20));
+const ROUNDS_PER_FULL_SYNC = 15;
 const SEED = seedOf('FUZZ_SEED');
-const OPTIONS = {
-  databases: DATABASES,
-  'enable-debug-command': 'yes',
-  'proto-max-bulk-len': '1mb',
-  'repl-diskless-sync-delay': 0,
-  'sanitize-dump-payload': 'yes',
-};
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -53,64 +44,56 @@ async function send(master: ServerProcess, client: RespClient, steps: readonly S
   await client.must('CLIENT', 'KILL', 'TYPE', 'normal');
 }
 
-/** Returns what is wrong with the replica once it has all commands of the master. */
-async function problemsOf(atMaster: RespClient, atReplica: RespClient): Promise<string[]> {
-  const expected = await readPortableData(atMaster, DATABASES);
-  const offset = Number(await infoField(atMaster, 'master_repl_offset'));
-  let error: string | undefined;
-  const hasEnded = async (): Promise<boolean> => {
-    error = await infoField(atReplica, 'master_apply_error');
-    return error !== undefined || Number(await infoField(atReplica, 'slave_repl_offset')) >= offset;
-  };
-  await waitUntil('the end of the round at the replica', hasEnded, TIMEOUT_MS, 1);
-  if (error !== undefined) return [`the replica has stopped: ${error}`];
-  return differencesOf(expected, await readPortableData(atReplica, DATABASES)).map(({ text }) => text);
+function report(name: ReferenceName, seed: number, problems: string[], rounds: Words[][], stream: string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-fuzz-'));
+  const lines = rounds.flatMap((round) => [...round.map((words) => JSON.stringify(words)), '']);
+  writeFileSync(join(directory, 'transcript.jsonl'), lines.join('\n'));
+  writeFileSync(join(directory, 'stream.txt'), stream);
+  const replay = `FUZZ_SEED=${seed} FUZZ_ROUNDS=${rounds.length} npx vitest run test/e2e/fuzz/peer-masters -t ${name}`;
+  const files = `All commands, and the replication stream of the last round: ${directory}`;
+  return [...problems.slice(0, 3), `Repeat it: ${replay}`, files].join('\n');
 }
 
-function report(name: ReferenceName, seed: number, round: number, problems: string[], transcript: Words[]): string {
-  const file = join(mkdtempSync(join(tmpdir(), 'skein-fuzz-')), 'transcript.jsonl');
-  writeFileSync(file, transcript.map((words) => `${JSON.stringify(words)}\n`).join(''));
-  const replay = `FUZZ_SEED=${seed} FUZZ_ROUNDS=${round} npx vitest run test/e2e/fuzz/peer-masters -t ${name}`;
-  return [...problems.slice(0, 3), `Repeat it: ${replay}`, `All commands: ${file}`].join('\n');
-}
-
-/** Runs one seed with new servers. Returns the number of commands, and the report of a failure or null. */
-async function fuzzMaster(name: ReferenceName, seed: number): Promise<{ commands: number; failure: string | null }> {
-  const master = await servers.start({ command: referenceServer(name)!, options: OPTIONS });
-  const skeinOptions = { replicaof: ['127.0.0.1', master.port], workers: 1, shards: 2 };
-  const replica = await servers.start({ command: SKEIN, options: OPTIONS, skeinOptions });
-  const [atMaster, atReplica] = [await master.connect(3), await replica.connect(3)];
-  await untilShown(atReplica, /master_link_status:up/);
+async function roundsFor(name: ReferenceName, atMaster: RespClient, seed: number): Promise<RoundSteps> {
   const choice = new SeededChoice(seed);
   const payloads = await collectPayloads((words) => atMaster.call(...words));
   const names = ((await atMaster.must('COMMAND', 'LIST')) as string[]).map((one) => one.toLowerCase());
   // The peer has no payload for the samples of modules that it lacks.
   const values = payloads.values.filter((payload) => payload !== 'null');
-  const rounds = new RoundSteps(choice, new OddCommandGenerator(choice, { ...payloads, values }, new Set(names)));
-  const transcript: Words[] = [];
-  for (let round = 1; round <= ROUNDS; round++) {
-    const steps = rounds.next();
-    transcript.push(...steps.flatMap(({ commands }) => commands));
+  return new RoundSteps(choice, new OddCommandGenerator(choice, { ...payloads, values }, name, new Set(names)));
+}
+
+/** Runs one seed with new servers. Returns the number of commands, and the report of a failure or null. */
+async function fuzzMaster(name: ReferenceName, seed: number): Promise<{ commands: number; failure: string | null }> {
+  const group = await PeerGroup.start(servers, name);
+  const { master, atMaster } = group;
+  const generator = await roundsFor(name, atMaster, seed);
+  const rounds: Words[][] = [];
+  const reportOf = (problems: string[]): string => report(name, seed, problems, rounds, group.stream);
+  const result = (failure: string | null) => ({ commands: rounds.flat().length, failure });
+  while (rounds.length < ROUNDS) {
+    const steps = generator.next();
+    rounds.push(steps.flatMap(({ commands }) => commands));
     try {
+      await group.beginRound();
       await within('the replies of the round', send(master, atMaster, steps), TIMEOUT_MS);
-      const problems = await problemsOf(atMaster, atReplica);
-      if (problems.length > 0)
-        return { commands: transcript.length, failure: report(name, seed, round, problems, transcript) };
+      const { problems, peerDefects, hasStopped } = await group.compare(rounds.length % ROUNDS_PER_FULL_SYNC === 0);
+      if (problems.length > 0) return result(reportOf(problems));
+      if (peerDefects.length === 0) continue;
+      console.log(
+        `${name} differs from its own replica in round ${rounds.length} of the seed ${seed}: ${peerDefects[0]}`,
+      );
+      if (hasStopped) break;
+      await atMaster.must('FLUSHALL');
     } catch (error) {
       // Some arguments crash the peer. That ends the run, but says nothing about the replica.
-      if (
-        !(error instanceof ConnectionLost) ||
-        !(await atMaster.call('PING').then(
-          () => false,
-          () => true,
-        ))
-      )
-        throw new Error(report(name, seed, round, [String(error)], transcript), { cause: error });
-      console.log(`${name} has crashed in round ${round} of the seed ${seed}`);
+      if (!(error instanceof ConnectionLost && (await group.hasPeerCrashed())))
+        throw new Error(reportOf([String(error)]), { cause: error });
+      console.log(`${name} has crashed in round ${rounds.length} of the seed ${seed}`);
       break;
     }
   }
-  return { commands: transcript.length, failure: null };
+  return result(null);
 }
 
 for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
@@ -123,6 +106,7 @@ for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
         const { commands, failure } = await fuzzMaster(name, seed++);
         await servers.removeAll();
         // A long run goes on, so that it shows all its findings.
+        if (failure !== null && SECONDS > 0) console.log(failure);
         expect.soft(failure === null, failure ?? '').toBe(true);
         total += commands;
       } while (performance.now() < endMs);
