@@ -113,12 +113,14 @@ test('damaged files and an unusable directory cost a warning and a rebuild', asy
   let server = await start({ appendonly: 'yes' });
   await fill(server);
   server = await shutDownAndRestart(server, () => {
+    expect(filesOf(server), server.log()).toHaveLength(3);
     for (const [i, path] of filesOf(server).entries()) truncateSync(path, [0, 1000, 100_000][i]);
     writeFileSync(join(cacheOf(server), 'left.tmp'), 'x');
   });
   let client = await server.connect();
   await untilLinked(client, COUNT);
-  expect(server.log().match(/Discarding the saved vector graph .*: the file is truncated/g)).toHaveLength(3);
+  const warnings = server.log().match(/Discarding the saved vector graph .*: the file is truncated/g);
+  expect(warnings, server.log()).toHaveLength(3);
   expect([await field(client, 'restored_vectors'), existsSync(join(cacheOf(server), 'left.tmp'))]).toEqual([
     '0',
     false,

@@ -98,6 +98,8 @@ export class GraphCache {
   private readonly owners: GraphOwner[] = [];
   private readonly entries = new Set<CacheEntry>();
   private graphs = new Map<number, LiveGraph>();
+  /** True if some shard was filling at the last check, even one that has no graph yet. */
+  private isAnyFilling = false;
   private phase: 'starting' | 'serving' | 'stopping' | 'ended' = 'starting';
   private running: Promise<void> | null = null;
   private nextRoundMs = 0;
@@ -186,12 +188,14 @@ export class GraphCache {
   /** True while memory may lack committed data. */
   private get isBehind(): boolean {
     const { access, durabilityProvider } = this.acceptor;
-    return (access.stateBits() & LOADING_BITS) !== 0 || durabilityProvider?.isBehind() === true;
+    // `start` runs after the load, but before the server leaves the loading state.
+    const isLoading = this.phase !== 'starting' && (access.stateBits() & LOADING_BITS) !== 0;
+    return isLoading || durabilityProvider?.isBehind() === true;
   }
 
   /** True while the vectors of an unused file may be on their way. */
   private get isLoading(): boolean {
-    return this.isBehind || this.graphs.values().some(({ isFilling }) => isFilling);
+    return this.isBehind || this.isAnyFilling;
   }
 
   private uptimeMs(): number {
@@ -200,11 +204,13 @@ export class GraphCache {
 
   private async findGraphs(): Promise<void> {
     const graphs = new Map<number, LiveGraph>();
+    let isAnyFilling = false;
     for (const owner of this.owners) {
-      for (const ks of this.acceptor.access.spaces.filter((ks) => owner.arenaOf(ks).anchor !== 0)) {
+      for (const ks of this.acceptor.access.spaces) {
         await this.whileShared(ks, () => {
           const rows = new VectorRows(owner.arenaOf(ks));
           const isFilling = owner.isFilling(ks);
+          isAnyFilling ||= isFilling;
           for (const graph of graphsOf(rows.arena))
             graphs.set(graph.identity, {
               owner,
@@ -217,6 +223,7 @@ export class GraphCache {
       }
     }
     this.graphs = graphs;
+    this.isAnyFilling = isAnyFilling;
     this.publishState();
   }
 
