@@ -64,7 +64,6 @@ export class CacheDirectory {
       let header: Int32Array;
       try {
         header = await fill(file);
-        await file.sync();
       } finally {
         files.close(fd);
       }

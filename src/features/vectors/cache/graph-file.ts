@@ -40,7 +40,7 @@ export const STALE_LINK = -1;
 const LIST_WORDS_PER_FRAME = 32_768;
 /**
  * The file is synced after this many bytes, which prevents a burst of dirty pages that would delay the fsync of the
- * AOF.
+ * AOF. The end of a file is not synced: a power failure can only truncate the file, which the reader detects.
  */
 const SYNC_BYTES = 8 * 2 ** 20;
 
@@ -84,10 +84,7 @@ export class GraphFile {
       done += bytesWritten;
       this.position += bytesWritten;
     }
-    if (this.position - this.syncedPosition >= SYNC_BYTES) await this.sync();
-  }
-
-  async sync(): Promise<void> {
+    if (this.position - this.syncedPosition < SYNC_BYTES) return;
     await promisify(fdatasync)(this.fd);
     this.syncedPosition = this.position;
   }
