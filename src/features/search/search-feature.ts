@@ -1,7 +1,7 @@
 /** The search feature, which provides indexes over hashes and JSON documents and the RediSearch commands. */
 import type { Feature } from '../../server/main/feature.ts';
-import { isFilling } from './index/shard-indexes.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';
+import { searchMainPart } from './search-main.ts';
 import { searchPart } from './search-maintenance.ts';
 import { SEARCH_SETTINGS } from './search-settings.ts';
 import { SUGGESTION_COMMANDS } from './suggestions/suggestion-commands.ts';
@@ -58,11 +58,6 @@ export const SEARCH: Feature = {
       },
     },
   ],
-  main: async () => ({
-    createPart({ features }) {
-      features.graphCache?.addOwner({ arenaOf: (ks) => ks.index!.arena, isFilling, knowsEfConstruction: true });
-      return {};
-    },
-  }),
+  main: async () => ({ createPart: searchMainPart }),
   worker: async (worker) => searchPart(worker),
 };

@@ -29,6 +29,7 @@ export function searchPart(worker: WorkerThread): WorkerPart {
   const graphs = graphMaintenance(worker, 'indexes', (ks) => ks.index!.arena);
   return {
     ...graphs,
+    messages: { 'build-indexes': ({ shard }) => maintenance.buildDuringLoad(shard) },
     tasks: [
       { name: 'index changed keys, and free dropped indexes', everyMs: CHECK_MS, run: () => maintenance.run() },
       { name: 'drop temporary indexes that are not used', everyMs: 1000, run: () => maintenance.dropUnused() },
@@ -83,6 +84,17 @@ class IndexMaintenance {
       this.worker.readClock();
       this.run();
     });
+  }
+
+  /**
+   * Builds the indexes of a shard at the end of the initial load, and then answers the acceptor. It also answers if the
+   * build has to wait for evictions, which begin only after the load.
+   */
+  buildDuringLoad(shard: number): void {
+    const { access, control, host } = this.worker;
+    this.worker.readClock();
+    if (access.latches[shard].tryAcquire() && !this.step(shard)) control.send({ kind: 'indexes-built', shard });
+    else host.soon(() => this.buildDuringLoad(shard));
   }
 
   /**

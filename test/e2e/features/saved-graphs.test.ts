@@ -78,12 +78,13 @@ async function expectRestored(client: RespClient, restored: number, count = COUN
 }
 
 test.each<Options>([{ appendonly: 'yes', 'memory-rule': 'v 100mb noeviction' }, { save: '3600 1' }])(
-  'with %j a shutdown saves the graphs, and a set has its graph when the server is ready',
+  'with %j a shutdown saves the graphs, and they are restored when the server is ready',
   async (options) => {
     const first = await start(options);
     await fill(first);
     const server = await shutDownAndRestart(first);
-    expect(server.log()).toMatch(/Restored the graph links of \d+ vectors.*Ready to accept/s);
+    // The first line is for the set, and the second for the index.
+    expect(server.log()).toMatch(/(Restored the graph links of \d+ vectors.*){2}Ready to accept/s);
     const client = await server.connect();
     await expectRestored(client, 2 * COUNT);
     expect(filesOf(server)).toHaveLength(3);

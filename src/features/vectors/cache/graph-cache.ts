@@ -61,6 +61,8 @@ export interface GraphOwner {
    * Called with the latch shared.
    */
   isFilling(ks: Keyspace): boolean;
+  /** Builds the owner's rows during the start, if the load has not built them. */
+  fill?(): Promise<void>;
   /** True if a graph has the same efConstruction after a load. A saved graph with another value is then not used. */
   readonly knowsEfConstruction: boolean;
 }
@@ -132,6 +134,12 @@ export class GraphCache {
       await this.findGraphs();
       await this.restoreNewGraphs();
     }
+    // Files that are still unused probably belong to indexes. A server that is ready must also have their graphs.
+    if (this.hasUnusedFiles && !this.isBehind) {
+      for (const owner of this.owners) await owner.fill?.();
+      await this.findGraphs();
+      await this.restoreNewGraphs();
+    }
     if (this.phase === 'starting') this.phase = 'serving';
   }
 
@@ -173,8 +181,7 @@ export class GraphCache {
     await this.restoreNewGraphs();
     if (this.isLoading) this.keepUnusedFiles();
     const nowMs = this.uptimeMs();
-    const hasUnusedFiles = this.entries.values().some((entry) => !this.isUsed(entry));
-    this.nextRoundMs = hasUnusedFiles ? 0 : nowMs + ROUND_MS;
+    this.nextRoundMs = this.hasUnusedFiles ? 0 : nowMs + ROUND_MS;
     for (const entry of this.entries) {
       if (this.isUsed(entry)) entry.usedMs = nowMs;
       else if (nowMs - entry.usedMs > UNUSED_FILE_MS) await this.remove(entry.path);
@@ -359,6 +366,10 @@ export class GraphCache {
 
   private isUsed(entry: CacheEntry): boolean {
     return this.graphs.has(entry.graph);
+  }
+
+  private get hasUnusedFiles(): boolean {
+    return this.entries.values().some((entry) => !this.isUsed(entry));
   }
 
   private keepUnusedFiles(): void {
