@@ -32,12 +32,14 @@ export class SortPattern {
   /** Parses argument `i`. */
   parse(args: Args, i: number): void {
     const text = args.bytes(i);
-    const star = text.indexOf(STAR);
-    this.isElement = text.length === 1 && text[0] === HASH_SIGN;
+    // As in Redis, "#", "*" and "->" have their meaning only before the first zero byte.
+    const head = text.includes(0) ? text.subarray(0, text.indexOf(0)) : text;
+    const star = head.indexOf(STAR);
+    this.isElement = head.length === 1 && text[0] === HASH_SIGN;
     this.hasStar = star >= 0;
     if (star < 0) return;
-    const arrow = text.indexOf(ARROW, star + 1);
-    const hasField = arrow >= 0 && arrow + ARROW.length < text.length;
+    const arrow = head.indexOf(ARROW, star + 1);
+    const hasField = arrow >= 0 && arrow + ARROW.length < head.length;
     this.prefix = text.subarray(0, star);
     this.suffix = text.subarray(star + 1, hasField ? arrow : text.length);
     this.field = hasField ? text.subarray(arrow + ARROW.length) : text.subarray(0, 0);

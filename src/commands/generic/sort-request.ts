@@ -13,7 +13,7 @@ const FIRST_OPTION = 2;
 /** Returns true if the pattern at argument `i` has a star, so that it refers to other keys. */
 function hasStar(args: Args, i: number): boolean {
   const { buf, ends } = args;
-  for (let at = args.starts[i]; at < ends[i]; at++) if (buf[at] === STAR) return true;
+  for (let at = args.starts[i]; at < ends[i] && buf[at] !== 0; at++) if (buf[at] === STAR) return true;
   return false;
 }
 
