@@ -5,6 +5,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
+import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, GENERIC_EVENT, keyEvents } from '../../storage/keyspace/key-events.ts';
@@ -44,9 +45,18 @@ function textArgument(args: Args, arg: number): Buffer {
   return viewOf(args, arg);
 }
 
+/** Returns the dimensions of REDUCE. Redis keeps only their low 32 bits, where 0 means no projection. */
+function reducedDimensions(ctx: CommandContext, args: Args): number {
+  const recorded = ctx.isRecord ? parseInt64(args.buf, args.starts[3], args.ends[3]) : null;
+  return recorded === null
+    ? integerIn(args, 3, 1, MAX_DIMENSIONS, INVALID_VECTOR)
+    : Number(BigInt.asUintN(32, recorded));
+}
+
 function readAddition(ctx: CommandContext, args: Args): Addition {
-  const reduced = args.equalsIgnoreCase(2, 'reduce') ? integerIn(args, 3, 1, MAX_DIMENSIONS, INVALID_VECTOR) : 0;
-  const { vector, next } = vectorArgument(ctx, reduced === 0 ? 2 : 4);
+  const hasReduce = args.equalsIgnoreCase(2, 'reduce');
+  const reduced = hasReduce ? reducedDimensions(ctx, args) : 0;
+  const { vector, next } = vectorArgument(ctx, hasReduce ? 4 : 2);
   if (reduced > vector.length) throw new VectorSetError(INVALID_VECTOR);
   if (next === args.count) throw wrongArity('VADD');
   let quantization: Quantization = 'int8';

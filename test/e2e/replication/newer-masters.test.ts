@@ -36,6 +36,7 @@ const LINES: Record<string, string[]> = {
   'redis-8.8': [
     ...['SET u 1', 'SET u 2 IFEQ 1 XX', '? GET u', 'SET u 3 IFNE 1 IFNE 1', 'SET v 4 IFNE 1 NX', '? MGET u v'],
     ...['BITFIELD bits SET u8\0x 0 97', '? GET bits'],
+    ...['VADD p REDUCE 4294967297 VALUES 2 1 2 a', '? VDIM p', 'VADD q REDUCE 4294967296 VALUES 2 1 2 a', '? VDIM q'],
   ],
   'valkey-9.1': [
     ...['HSET h a 1 b 2 c 3', 'HPEXPIREAT h 140737488355328 FIELDS 1 a', 'HSETEX h PXAT 281474976710661 FIELDS 1 b 3'],
