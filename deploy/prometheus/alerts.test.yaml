@@ -10,7 +10,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: loading}
-            exp_annotations: {summary: a has been loading its data for long, runbook: 'docs/guide/runbooks.md#skeinloading'}
+            exp_annotations: {summary: a has been loading its data for more than 15 minutes, runbook: 'docs/guide/runbooks.md#skeinloading'}
       - {alertname: SkeinLoading, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -21,7 +21,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: shutting-down}
-            exp_annotations: {summary: a has been shutting down for long, runbook: 'docs/guide/runbooks.md#skeinshuttingdown'}
+            exp_annotations: {summary: a is taking too long to shut down, runbook: 'docs/guide/runbooks.md#skeinshuttingdown'}
       - {alertname: SkeinShuttingDown, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -54,7 +54,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: save-failed}
-            exp_annotations: {summary: a refuses writes after a failed snapshot, runbook: 'docs/guide/runbooks.md#skeinsavefailed'}
+            exp_annotations: {summary: a rejects writes because a snapshot failed, runbook: 'docs/guide/runbooks.md#skeinsavefailed'}
       - {alertname: SkeinSaveFailed, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -76,7 +76,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: stuck}
-            exp_annotations: {summary: a has a thread that keeps clients waiting, runbook: 'docs/guide/runbooks.md#skeinstuck'}
+            exp_annotations: {summary: a has an unresponsive thread that blocks clients, runbook: 'docs/guide/runbooks.md#skeinstuck'}
       - {alertname: SkeinStuck, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -87,7 +87,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: replica-not-synced}
-            exp_annotations: {summary: a is a replica without the data of its master, runbook: 'docs/guide/runbooks.md#skeinreplicanotsynced'}
+            exp_annotations: {summary: a is a replica that has not completed its initial synchronization, runbook: 'docs/guide/runbooks.md#skeinreplicanotsynced'}
       - {alertname: SkeinReplicaNotSynced, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -98,7 +98,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: replica-link-down}
-            exp_annotations: {summary: a is a replica that has lost its master and refuses reads, runbook: 'docs/guide/runbooks.md#skeinreplicalinkdown'}
+            exp_annotations: {summary: a is a replica that is disconnected from its master and rejects reads, runbook: 'docs/guide/runbooks.md#skeinreplicalinkdown'}
       - {alertname: SkeinReplicaLinkDown, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -109,7 +109,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: replica-stopped}
-            exp_annotations: {summary: a is a replica that has stopped at a write, runbook: 'docs/guide/runbooks.md#skeinreplicastopped'}
+            exp_annotations: {summary: a is a replica that has stopped because it cannot apply a write from its master, runbook: 'docs/guide/runbooks.md#skeinreplicastopped'}
       - {alertname: SkeinReplicaStopped, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -120,7 +120,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: raft-no-group}
-            exp_annotations: {summary: a has not founded or joined its Raft group, runbook: 'docs/guide/runbooks.md#skeinraftnogroup'}
+            exp_annotations: {summary: a has not bootstrapped or joined its Raft group, runbook: 'docs/guide/runbooks.md#skeinraftnogroup'}
       - {alertname: SkeinRaftNoGroup, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -131,7 +131,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, reason: raft-no-majority}
-            exp_annotations: {summary: a knows no Raft leader, runbook: 'docs/guide/runbooks.md#skeinraftnomajority'}
+            exp_annotations: {summary: a has no Raft leader, runbook: 'docs/guide/runbooks.md#skeinraftnomajority'}
       - {alertname: SkeinRaftNoMajority, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -153,7 +153,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: raft-no-address}
-            exp_annotations: {summary: a has no address for the other Raft members, runbook: 'docs/guide/runbooks.md#skeinraftnoaddress'}
+            exp_annotations: {summary: a has no address to advertise to the other Raft members, runbook: 'docs/guide/runbooks.md#skeinraftnoaddress'}
       - {alertname: SkeinRaftNoAddress, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -164,7 +164,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: raft-behind}
-            exp_annotations: {summary: a is behind its Raft group, runbook: 'docs/guide/runbooks.md#skeinraftbehind'}
+            exp_annotations: {summary: a is catching up with its Raft group, runbook: 'docs/guide/runbooks.md#skeinraftbehind'}
       - {alertname: SkeinRaftBehind, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -223,7 +223,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: critical, err: OOM}
-            exp_annotations: {summary: a refuses commands for lack of memory, runbook: 'docs/guide/runbooks.md#skeinwritesrefused'}
+            exp_annotations: {summary: a rejects commands because it is out of memory, runbook: 'docs/guide/runbooks.md#skeinwritesrefused'}
       - {alertname: SkeinWritesRefused, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -260,7 +260,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning}
-            exp_annotations: {summary: a is a replica that has lost its master and serves old data, runbook: 'docs/guide/runbooks.md#skeinreplicadisconnected'}
+            exp_annotations: {summary: a is a replica that is disconnected from its master and serves stale data, runbook: 'docs/guide/runbooks.md#skeinreplicadisconnected'}
       - {alertname: SkeinReplicaDisconnected, eval_time: 59m}
   - interval: 1m
     input_series:
@@ -293,7 +293,7 @@ tests:
         eval_time: 25m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning}
-            exp_annotations: {summary: a has found a member with an old copy of its disk, runbook: 'docs/guide/runbooks.md#skeinraftstaledisk'}
+            exp_annotations: {summary: a has detected a Raft member whose disk was restored from an outdated copy, runbook: 'docs/guide/runbooks.md#skeinraftstaledisk'}
       - {alertname: SkeinRaftStaleDisk, eval_time: 59m}
   - interval: 1m
     input_series:

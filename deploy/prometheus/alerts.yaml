@@ -7,14 +7,14 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has been loading its data for long'
+          summary: '{{ $labels.instance }} has been loading its data for more than 15 minutes'
           runbook: docs/guide/runbooks.md#skeinloading
       - alert: SkeinShuttingDown
         expr: skein_not_ready{reason="shutting-down"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has been shutting down for long'
+          summary: '{{ $labels.instance }} is taking too long to shut down'
           runbook: docs/guide/runbooks.md#skeinshuttingdown
       - alert: SkeinDiskFull
         expr: skein_not_ready{reason="disk-full"} == 1
@@ -35,7 +35,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} refuses writes after a failed snapshot'
+          summary: '{{ $labels.instance }} rejects writes because a snapshot failed'
           runbook: docs/guide/runbooks.md#skeinsavefailed
       - alert: SkeinBusyScript
         expr: skein_not_ready{reason="busy-script"} == 1
@@ -49,42 +49,42 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} has a thread that keeps clients waiting'
+          summary: '{{ $labels.instance }} has an unresponsive thread that blocks clients'
           runbook: docs/guide/runbooks.md#skeinstuck
       - alert: SkeinReplicaNotSynced
         expr: skein_not_ready{reason="replica-not-synced"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is a replica without the data of its master'
+          summary: '{{ $labels.instance }} is a replica that has not completed its initial synchronization'
           runbook: docs/guide/runbooks.md#skeinreplicanotsynced
       - alert: SkeinReplicaLinkDown
         expr: skein_not_ready{reason="replica-link-down"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} is a replica that has lost its master and refuses reads'
+          summary: '{{ $labels.instance }} is a replica that is disconnected from its master and rejects reads'
           runbook: docs/guide/runbooks.md#skeinreplicalinkdown
       - alert: SkeinReplicaStopped
         expr: skein_not_ready{reason="replica-stopped"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} is a replica that has stopped at a write'
+          summary: '{{ $labels.instance }} is a replica that has stopped because it cannot apply a write from its master'
           runbook: docs/guide/runbooks.md#skeinreplicastopped
       - alert: SkeinRaftNoGroup
         expr: skein_not_ready{reason="raft-no-group"} == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} has not founded or joined its Raft group'
+          summary: '{{ $labels.instance }} has not bootstrapped or joined its Raft group'
           runbook: docs/guide/runbooks.md#skeinraftnogroup
       - alert: SkeinRaftNoMajority
         expr: skein_not_ready{reason="raft-no-majority"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} knows no Raft leader'
+          summary: '{{ $labels.instance }} has no Raft leader'
           runbook: docs/guide/runbooks.md#skeinraftnomajority
       - alert: SkeinRaftRemoved
         expr: skein_not_ready{reason="raft-removed"} == 1
@@ -98,14 +98,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has no address for the other Raft members'
+          summary: '{{ $labels.instance }} has no address to advertise to the other Raft members'
           runbook: docs/guide/runbooks.md#skeinraftnoaddress
       - alert: SkeinRaftBehind
         expr: skein_not_ready{reason="raft-behind"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is behind its Raft group'
+          summary: '{{ $labels.instance }} is catching up with its Raft group'
           runbook: docs/guide/runbooks.md#skeinraftbehind
       - alert: SkeinClusterDown
         expr: skein_not_ready{reason="cluster-down"} == 1
@@ -140,7 +140,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} refuses commands for lack of memory'
+          summary: '{{ $labels.instance }} rejects commands because it is out of memory'
           runbook: docs/guide/runbooks.md#skeinwritesrefused
       - alert: SkeinClientsHigh
         expr: redis_connected_clients / redis_max_clients > 0.9
@@ -161,7 +161,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is a replica that has lost its master and serves old data'
+          summary: '{{ $labels.instance }} is a replica that is disconnected from its master and serves stale data'
           runbook: docs/guide/runbooks.md#skeinreplicadisconnected
       - alert: SkeinRaftLag
         expr: skein_raft_data_age_seconds > 1
@@ -181,7 +181,7 @@ groups:
         expr: increase(skein_raft_stale_disks_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has found a member with an old copy of its disk'
+          summary: '{{ $labels.instance }} has detected a Raft member whose disk was restored from an outdated copy'
           runbook: docs/guide/runbooks.md#skeinraftstaledisk
       - alert: SkeinDiskSlow
         expr: avg_over_time(skein_disk_slow[5m]) > 0.25

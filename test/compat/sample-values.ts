@@ -1,4 +1,4 @@
-/** Sample values of every type and encoding, and the digest of a server's data. */
+/** Sample values of the core types in their encodings, and the digest of a server's data. */
 import { ReplyError } from '../support/reply-reader.ts';
 import type { Command } from '../support/resp-client.ts';
 import type { ServerProcess } from '../support/server-process.ts';
@@ -6,7 +6,7 @@ import type { ServerProcess } from '../support/server-process.ts';
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>
   Array.from({ length: count }, (_, i) => make(i)).flat();
 
-/** These commands create values of every type and encoding. */
+/** These commands create values of each core type in its encodings, without hash field expiry. */
 const FILL: Command[] = [
   ['SET', 'text', 'value'],
   ['SET', 'number', 12345],

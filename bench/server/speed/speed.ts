@@ -1,6 +1,5 @@
 /**
- * Compares Skein, on the current Node.js and on Node.js 24, with Redis 8.8 and Valkey 9.1. It also draws the chart in
- * the README.
+ * Compares Skein, on the current Node.js and on Node.js 24, with Redis 8.8 and Valkey 9.1.
  *
  *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:'] [--rounds 5] [--node 22] [--set name=value]
  */

@@ -146,7 +146,7 @@ export function debugHelp(_session: Session, _args: Args, reply: ReplyWriter): v
     'ERROR <text>',
     '    Reply with this error.',
     'LOADAOF',
-    '    The same as RELOAD.',
+    '    Discard the data in memory, and load it from the AOF.',
     'LOG <text>',
     '    Write a line to the server log.',
     'MOVE-SHARD <shard> <worker>',

@@ -10,7 +10,7 @@
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
-/** The upper limit for acllog-max-len. */
+/** The number of entry slots. The log keeps at most one entry fewer, even if acllog-max-len is larger. */
 const ACL_LOG_SLOTS = 16_384;
 const SLOT_BYTES = 2048;
 const SLOT_DOUBLES = SLOT_BYTES / 8;

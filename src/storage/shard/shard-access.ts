@@ -137,7 +137,10 @@ export class ShardAccess {
     return { endMs, all: (bits & STATE.pausedAll) !== 0 };
   }
 
-  /** Creates the interest table of each shard. `watchWords` are the watch words of all clients (ClientRecords). */
+  /**
+   * Creates this thread's view of each shard's interest table, which records WATCHed keys, blocked clients and key
+   * locks. `watchWords` has one word per client, in which a write to a watched key is flagged (see ClientRecords).
+   */
   interestTables(shared: SharedMemory, watchWords: GrowingMemory): InterestTable[] {
     return shared.shards.map(
       (shard, i) => new InterestTable(shard.interest, this.spaces[i], this.headers[i].i32, watchWords),

@@ -66,7 +66,7 @@ export class Hashes implements ValueKind {
   vStart = 0;
   vEnd = 0;
   block = 0;
-  /** The `location` of the field at the cursor. */
+  /** The location of the field at the cursor: its offset in the list, or its entry handle in a hash table. */
   at = 0;
 
   private readonly arena: Arena;
