@@ -10,7 +10,7 @@
  *   load               startup time with N keys, from an append-only file and from an RDB file
  *
  *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
- *     [--requests 200000] [--rounds 5] [--long-entries 3] [--quiet-seconds 5] [--probes 4]
+ *     [--requests 200000] [--rounds 5] [--long-rounds 3] [--quiet-seconds 5] [--probes 4]
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
@@ -61,7 +61,7 @@ function readPlan(): Plan {
       workers: { ...text, default: '2' },
       requests: { ...text, default: '200000' },
       rounds: { ...text, default: '5' },
-      'long-entries': { ...text, default: '3' },
+      'long-rounds': { ...text, default: '3' },
       'quiet-seconds': { ...text, default: '5' },
       probes: { ...text, default: '4' },
       parts: { ...text, default: PARTS.join(',') },
@@ -75,7 +75,7 @@ function readPlan(): Plan {
     workers: Number(values.workers),
     requests: Number(values.requests),
     rounds: Number(values.rounds),
-    longRounds: Number(values['long-entries']),
+    longRounds: Number(values['long-rounds']),
     quietMs: Number(values['quiet-seconds']) * 1000,
     probes: Number(values.probes),
     parts,
