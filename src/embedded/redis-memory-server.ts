@@ -72,7 +72,8 @@ export class RedisMemoryServer {
   /** Stops the server if it was started, and resolves with true. The server can be started again afterwards. */
   async stop(): Promise<boolean> {
     if (this.running === null) return true;
-    await this.running;
+    // Ignore a startup error here: the call that started the server has already rejected with it.
+    await this.running.catch(() => {});
     await this.server?.close();
     this.running = this.server = null;
     this.instance = false;

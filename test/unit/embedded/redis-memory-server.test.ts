@@ -22,3 +22,11 @@ test('it starts when it is needed, and again after a stop', async () => {
   expect([await server.stop(), await server.stop(), server.getInstanceInfo()]).toEqual([true, true, false]);
   expect([await server.start(), await server.getIp()]).toEqual([true, instance.ip]);
 });
+
+test('stop() resolves after a failed start, so that a teardown hook does not hide the startup error', async () => {
+  const server = new RedisMemoryServer({ instance: { args: ['--maxmemory', 'much'] } });
+  await expect(server.start()).rejects.toThrow('maxmemory');
+  expect(await server.stop()).toBe(true);
+  await expect(server.start()).rejects.toThrow('maxmemory');
+  await server.stop();
+});
