@@ -21,12 +21,22 @@ const terminal: Console = {
 
 /** Runs the CLI and returns the exit status. `args` are the arguments after `cli`. */
 export async function runCli(args: readonly string[]): Promise<number> {
-  // Exit quietly if the reader of a pipe closes it early, as in `skein cli --scan | head`.
-  process.stdout.on('error', () => process.exit(0));
+  process.stdout.on('error', exitOnOutputError);
   const status = await runProgram(args);
   // Wait until standard output is flushed, because writes to a pipe may still be pending.
-  await new Promise((resolve) => process.stdout.write('', resolve));
+  const error = await new Promise<Error | null | undefined>((resolve) => process.stdout.write('', resolve));
+  if (error) exitOnOutputError(error);
   return status;
+}
+
+/**
+ * Exits quietly if the reader of a pipe has closed the pipe early, as in `skein cli --scan | head`. Any other error,
+ * such as a full disk, means that output was lost.
+ */
+function exitOnOutputError(error: NodeJS.ErrnoException): never {
+  if (error.code === 'EPIPE') process.exit(0);
+  terminal.warn(`Cannot write to standard output: ${error.message}`);
+  process.exit(1);
 }
 
 async function runProgram(args: readonly string[]): Promise<number> {
