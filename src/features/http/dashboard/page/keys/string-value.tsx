@@ -2,6 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, beginningOf, bytesOfText, isEditable, isText, textOfBytes } from '../byte-string.ts';
+import { indentJson } from '../indent-json.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortBytes } from '../units.ts';
 import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
@@ -44,7 +45,7 @@ export function StringValue(shown: ShownKey) {
   const { value, length } = loaded;
   const isWhole = value.length >= length;
   const text = isText(value) ? textOfBytes(value) : null;
-  const json = text === null || !isWhole ? null : formattedJson(text);
+  const json = text === null || !isWhole ? null : indentJson(text);
   return (
     <div class="value">
       <header>
@@ -78,15 +79,6 @@ function editString(shown: ShownKey, old: Bytes): Action {
     confirm: 'Save',
     run: ([text]) => saveUnlessChanged(shown, ['GET', name], old, ['SET', name, bytesOfText(text), 'KEEPTTL']),
   };
-}
-
-function formattedJson(text: string): string | null {
-  if (!/^\s*[[{]/.test(text)) return null;
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2);
-  } catch {
-    return null;
-  }
 }
 
 /** Formats sixteen bytes per line: offset, hex values and ASCII. */
