@@ -38,7 +38,8 @@ export class TlsWriter extends SocketWriter {
   }
 
   override get unsentBytes(): number {
-    return this.pendingBytes === 0 || this.below === null ? this.pendingBytes : this.below.writeQueueSize;
+    if (this.pendingBytes === 0 || this.below === null) return this.pendingBytes;
+    return this.below.writeQueueSize + this.waiting.bytes;
   }
 
   override write(buf: Buffer, start: number, end: number): boolean {
