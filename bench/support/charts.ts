@@ -56,6 +56,16 @@ export function rateChart(servers: readonly string[], rates: ReadonlyMap<string,
   return drawBars(title, footnote, servers, rates, bar);
 }
 
+/** Draws a group of bars for each load. `ratios` has each server's CPU time relative to the first server's. */
+export function ratioChart(
+  servers: readonly string[],
+  ratios: ReadonlyMap<string, number[]>,
+  footnote: string,
+): string {
+  const bar = (ofLoad: number[], server: number): Bar => ({ value: ofLoad[server], text: ofLoad[server].toFixed(2) });
+  return drawBars(`CPU per operation, × ${servers[0]}. Shorter is better.`, footnote, servers, ratios, bar);
+}
+
 function drawBars(
   title: string,
   footnote: string,
@@ -68,7 +78,13 @@ function drawBars(
   return draw(title, footnote, TOP + BOTTOM + 16 * servers.length * loads.size, {
     grid: { left: 160, right: 110, top: TOP, bottom: BOTTOM },
     xAxis: { show: false, min: 0, max: 'dataMax' },
-    yAxis: { type: 'category', inverse: true, data: [...loads.keys()], axisLine: { show: false }, axisLabel: TEXT },
+    yAxis: {
+      type: 'category',
+      inverse: true,
+      data: [...loads.keys()],
+      axisLine: { show: false },
+      axisLabel: { ...TEXT, width: 150, overflow: 'break' },
+    },
     series: servers.map((name, server) => ({
       name,
       type: 'bar',

@@ -6,9 +6,11 @@
  *
  * `--only` is a regular expression that selects workloads by title. `--seconds` is the duration of one run.
  */
+import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { askInfo, withLink } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerProcess } from '../../../test/support/server-process.ts';
+import { ratioChart } from '../../support/charts.ts';
 import {
   chooseServers,
   LINEUP_OPTIONS,
@@ -90,11 +92,19 @@ page.add(
   ...COSTS_NOTES,
 );
 const summary: string[] = [];
+const ratios = new Map<string, number[]>();
 for (const load of loads) {
   const all = await withServers(specs, { appendfsync: load.appendfsync }, (servers) => measure(load, servers));
   const rows = all.map((costs, i) => tableLine([specs[i].name, ...Object.values(COLUMNS).map((cell) => cell(costs))]));
   page.add('', `## ${load.title}`, '', tableHead(['', ...Object.keys(COLUMNS)]), ...rows);
   summary.push(tableLine([load.title, ...all.slice(1).map(ratioCell), `≤ ${load.goal}`]));
+  ratios.set(
+    load.title,
+    all.map(({ cpuRatio }) => cpuRatio),
+  );
 }
 page.add('', '## Summary', '', tableHead([ratioTitle, ...specs.slice(1).map(({ name }) => name), 'goal']), ...summary);
+const names = specs.map(({ name }) => name);
+const footnote = `Warm servers, AOF on, ${availableParallelism()} cores. Medians of ${rounds} per-round ratios.`;
+page.addChart('applications.svg', 'CPU time per operation', ratioChart(names, ratios, footnote));
 page.save();
