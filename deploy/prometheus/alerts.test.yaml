@@ -153,7 +153,7 @@ tests:
         eval_time: 39m
         exp_alerts:
           - exp_labels: {instance: a, severity: warning, reason: raft-no-address}
-            exp_annotations: {summary: a has no address to advertise to the other Raft members, runbook: 'docs/guide/runbooks.md#skeinraftnoaddress'}
+            exp_annotations: {summary: a has no address at which the other Raft members can reach it, runbook: 'docs/guide/runbooks.md#skeinraftnoaddress'}
       - {alertname: SkeinRaftNoAddress, eval_time: 59m}
   - interval: 1m
     input_series:

@@ -98,7 +98,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has no address to advertise to the other Raft members'
+          summary: '{{ $labels.instance }} has no address at which the other Raft members can reach it'
           runbook: docs/guide/runbooks.md#skeinraftnoaddress
       - alert: SkeinRaftBehind
         expr: skein_not_ready{reason="raft-behind"} == 1

@@ -19,10 +19,10 @@ function cliInShell(rest: string) {
 }
 
 test('a full disk is reported, and the exit status is 1', async () => {
-  const { status, stderr } = await cliInShell('PING > /dev/full');
-  expect([status, stderr]).toEqual([1, expect.stringContaining('Cannot write to standard output: ENOSPC')]);
+  const { code, stderr } = await cliInShell('PING > /dev/full');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('Cannot write to standard output: ENOSPC')]);
 });
 
 test('a pipe that its reader closes early is not an error', async () => {
-  expect(await cliInShell('-r -1 PING | head -n 1')).toMatchObject({ status: 0, stdout: 'PONG\n', stderr: '' });
+  expect(await cliInShell('-r -1 PING | head -n 1')).toMatchObject({ code: 0, stdout: 'PONG\n', stderr: '' });
 });
