@@ -47,8 +47,8 @@ export class ScriptHeap {
   }
 
   /**
-   * Records a function call that may have retained up to `bytes` in its library's variables. This is needed because
-   * short calls never measure the heap themselves.
+   * Records a function call that may have retained memory in its library's variables. `bytes` is an estimate, not an
+   * upper bound. This is needed because short calls never measure the heap themselves.
    */
   recordCall(bytes: number): void {
     this.unmeasuredBytes += bytes + UNCOUNTED_BYTES_PER_CALL;

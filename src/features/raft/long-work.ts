@@ -1,6 +1,7 @@
 /**
  * Copying, reading or checksumming a gigabyte-sized log entry takes longer than an election timeout. Such work is split
- * into slices, and the Raft thread sends heartbeats between the slices.
+ * into slices. Between them, the Raft thread resends its last heartbeats (as a leader) or responses (as a follower), so
+ * that the other members know it is alive.
  */
 const SLICE_BYTES = 2 ** 20;
 

@@ -116,8 +116,9 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
 }
 
 /**
- * Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a set with more members
- * than set-max-listpack-entries gets the table encoding even if it would fit an intset.
+ * Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a set that was
+ * serialized as a hash table (RDB_TYPE.set) and has more members than set-max-listpack-entries keeps the table
+ * encoding, even if it would fit an intset.
  */
 export function readRdbSet(
   ks: Keyspace,
