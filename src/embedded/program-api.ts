@@ -49,6 +49,8 @@ export interface ServerOptions extends ServerSettings {
  * await using server = await createServer();
  * server.db.set('greeting', 'hello'); // directly, without a client
  * const client = new Redis(server.url); // or with any Redis client
+ * await client.get('greeting'); // 'hello'
+ * await client.quit();
  */
 export interface SkeinServer extends AsyncDisposable {
   /**

@@ -2,7 +2,8 @@ import type { Db } from '../db/db-api.ts';
 
 /**
  * A storage adapter for Keyv 5 and 6, and for cache-manager. Create a separate store for each Keyv instance, because
- * the store holds the instance's namespace. Entries are stored under the key `<namespace>::<key>`.
+ * the store holds the instance's namespace. Entries are stored under the key `<namespace>::<key>`. Keyv 5 also
+ * prefixes `<key>` with `<namespace>:`, unless its `useKeyPrefix` option is false.
  *
  * @example
  * const server = await createServer({ port: false });
