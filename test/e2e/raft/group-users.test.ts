@@ -59,7 +59,7 @@ test('changes at the same time all count, and bad ones change nothing', async ()
     ['ACL', 'LOAD'],
     ['CONFIG', 'SET', 'requirepass', 'x', 'workers', 1],
   ]);
-  expect(refused).toEqual([/modifier '\+nosuch'/, /192 KiB/, /not configured/, /apart/].map(errorLike));
+  expect(refused).toEqual([/modifier '\+nosuch'/, /192 KiB/, /not configured/, /separate CONFIG SET/].map(errorLike));
   const queued = [['MULTI'], ['ACL', 'DELUSER', 'bob'], ['CONFIG', 'SET', 'requirepass', 'x'], ['EXEC']];
   expect((await client.pipeline(queued))[3]).toEqual([/in a transaction/, /in a transaction/].map(errorLike));
   const lists = await Promise.all(group.running.map(async (node) => String(await ask(node, 'ACL', 'LIST'))));

@@ -21,8 +21,8 @@ describe('durability rules', () => {
     expect(policyOf(rules, 0, 'a:q', POLICY.always)).toBe(POLICY.everysec);
     // db:* is not a database number, so it is an ordinary key pattern.
     expect(policyOf(rules, 0, 'db:7')).toBe(POLICY.always);
-    expect(rules).toMatchObject({ hasNone: true, hasAlways: true, promises: true, hasDatabases: true });
-    expect(new DurabilityRules('a none')).toMatchObject({ hasNone: true, hasAlways: false, promises: false });
+    expect(rules).toMatchObject({ hasNone: true, hasAlways: true, hasSyncingRule: true, hasDatabases: true });
+    expect(new DurabilityRules('a none')).toMatchObject({ hasNone: true, hasAlways: false, hasSyncingRule: false });
     expect(new DurabilityRules('db:[3] none').hasDatabases).toBe(false);
     expect(policyOf(new DurabilityRules(''), 0, 'k')).toBe(POLICY.everysec);
   });

@@ -9,7 +9,7 @@ const COMMAND = '*1\r\n$4\r\nPING\r\n';
 /** Delivers `stream` in chunks to a target that accepts `writeBytes` at a time. Returns the snapshot and the rest. */
 function receive(header: string, stream: Buffer, chunkBytes: number, writeBytes: number): string[] {
   let [snapshot, used, arrived] = ['', 0, 0];
-  const socket = { unread: () => stream.subarray(used, arrived), use: (bytes: number) => void (used += bytes) };
+  const socket = { unread: () => stream.subarray(used, arrived), consume: (bytes: number) => void (used += bytes) };
   const write = (bytes: Buffer): number => {
     snapshot += bytes.subarray(0, writeBytes);
     return Math.min(bytes.length, writeBytes);

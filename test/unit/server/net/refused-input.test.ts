@@ -31,7 +31,7 @@ test('a refused packet ends the link of the cluster bus', async () => {
   socket.emit('data', Buffer.from('RC'));
   refuseNext('allocUnsafe');
   socket.emit('data', BYTES);
-  expect(await promise).toMatch(/no memory/);
+  expect(await promise).toMatch(/out of memory/);
 });
 
 test('a refused record fails the slot migration', () => {
