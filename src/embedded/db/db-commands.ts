@@ -2424,13 +2424,11 @@ export interface Commands<S, F extends Form> {
   ftAlter(index: Value, field: List<Value | readonly Value[]>): Result<S, F, 'OK'>;
   /** FT.DROPINDEX: Deletes an index, and with DD its keys. Complexity: O(1); with DD O(N) for N documents, in steps. */
   ftDropindex(index: Value, options?: FtDropindexOptions): Result<S, F, 'OK'>;
-  /** FT.ALIASADD: Gives an index another name. Complexity: O(1); existing keys are indexed incrementally. */
+  /** FT.ALIASADD: Gives an index another name. Complexity: O(1). */
   ftAliasadd(alias: Value, index: Value): Result<S, F, 'OK'>;
-  /**
-   * FT.ALIASUPDATE: Adds an alias, or moves it to an index. Complexity: O(1); existing keys are indexed incrementally.
-   */
+  /** FT.ALIASUPDATE: Adds an alias, or moves it to an index. Complexity: O(1). */
   ftAliasupdate(alias: Value, index: Value): Result<S, F, 'OK'>;
-  /** FT.ALIASDEL: Deletes an alias. Complexity: O(1); existing keys are indexed incrementally. */
+  /** FT.ALIASDEL: Deletes an alias. Complexity: O(1). */
   ftAliasdel(alias: Value): Result<S, F, 'OK'>;
   /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
   ftList(options: FtListOptions & { withcode: true }): Result<S, F, S[][][]>;

@@ -54,6 +54,7 @@ const ALIAS = text('alias');
 /** ACL categories that Redis 8 assigns to commands whose flags do not imply them. */
 const DANGEROUS = ['search', 'dangerous'];
 const ADMIN = ['search', 'admin'];
+const BUILDS_INDEX = { complexity: 'O(1); existing keys are indexed incrementally' };
 
 function definitionCommand(
   name: string,
@@ -72,7 +73,7 @@ function definitionCommand(
     isWrapped: true,
     recordedAs: redisNamesOf(name),
     runsOnClientThread: true,
-    complexity: 'O(1); existing keys are indexed incrementally',
+    complexity: 'O(1)',
     ...details,
   });
 }
@@ -126,12 +127,19 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     'Creates an index of hashes or JSON documents.',
     CREATE_ARGUMENTS,
     {
+      ...BUILDS_INDEX,
       steps: createSteps,
     },
   ),
-  definitionCommand('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
-    ...[INDEX, token('SCHEMA'), token('ADD'), FIELDS],
-  ]),
+  definitionCommand(
+    'ft.alter',
+    -6,
+    ['denyoom'],
+    ftAlter,
+    'Adds fields to an index.',
+    [INDEX, token('SCHEMA'), token('ADD'), FIELDS],
+    BUILDS_INDEX,
+  ),
   definitionCommand(
     'ft.dropindex',
     -2,
