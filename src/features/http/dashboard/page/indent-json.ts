@@ -6,8 +6,8 @@ const MAX_DEPTH = 64;
 const TOKEN = /"(?:[^"\\]|\\.)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g;
 
 /**
- * Returns `text` indented by two spaces per level, or null if it is not a JSON object or array, or is nested too deeply.
- * Only whitespace changes. JSON.parse and JSON.stringify would round long numbers, and drop or reorder members.
+ * Returns `text` indented by two spaces per level, or null if it is not a JSON object or array, or is nested too
+ * deeply. Only whitespace changes. JSON.parse and JSON.stringify would round long numbers, and drop or reorder members.
  */
 export function indentJson(text: string): string | null {
   if (!/^\s*[[{]/.test(text)) return null;
