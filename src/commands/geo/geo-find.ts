@@ -10,6 +10,7 @@ import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { GeoPoint } from '../../storage/types/geo/geo-hash.ts';
 import { GeoShape } from '../../storage/types/geo/geo-search.ts';
+import { selectAsPeers } from '../../storage/types/geo/peer-selection.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { hasHexadecimal } from '../sorted-sets/sorted-set-arguments.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
@@ -216,15 +217,21 @@ class GeoFinder {
         sets.next();
       }
     }
-    this.arrange();
+    this.arrange(ctx);
   }
 
-  private arrange(): void {
+  private arrange(ctx: CommandContext): void {
     const { collector } = this;
     const limit = this.count > 0 ? this.count : collector.count;
     const nearestFirst = this.order === ORDER.none ? this.count > 0 && !this.isAny : this.order === ORDER.ascending;
-    if (nearestFirst || this.order === ORDER.descending) collector.sortBy(keepOrder, !nearestFirst, limit);
-    else collector.inGivenOrder(limit);
+    // Skein's own journals and logs are excluded: earlier versions recorded the command after a stable sort.
+    const isFromPeer = ctx.redisVersion > 0 || (ctx.obeysUpstream && !ctx.replaysRecords);
+    if (!nearestFirst && this.order !== ORDER.descending) collector.inGivenOrder(limit);
+    else if (isFromPeer && this.storeKey !== 0 && limit < collector.count) {
+      collector.inGivenOrder();
+      selectAsPeers(collector.order, collector.count, collector.scores, nearestFirst ? 1 : -1, limit);
+      collector.orderCount = limit;
+    } else collector.sortBy(keepOrder, !nearestFirst, limit);
   }
 
   reply(reply: ReplyWriter): void {
@@ -273,8 +280,10 @@ export function search(ctx: CommandContext, args: Args, form: SearchForm, reply:
   const event = form.stores === 'always' ? SORTED_SET_EVENT.geosearchstore : SORTED_SET_EVENT.georadiusstore;
   const result = finder.storedResult();
   // Journal the result instead of the command if Redis 7 could not reproduce it: Redis 7 does not support BYPOLYGON,
-  // and its sine function, on which distances depend, may differ in the last bit.
-  const isNotPortable = finder.shape.polygon !== null || finder.storesDistances;
+  // and its sine function, on which distances depend, may differ in the last bit. If COUNT has dropped members, it
+  // may also keep other members among those at equal distances.
+  const hasDropped = result.count < finder.collector.count;
+  const isNotPortable = finder.shape.polygon !== null || finder.storesDistances || hasDropped;
   // Also journal the result if an argument is a hexadecimal number, which Valkey rejects. A member or key name that
   // merely looks like one is a harmless false positive.
   const mayDiffer = isNotPortable || hasHexadecimal(args, form.source + 1, args.count);

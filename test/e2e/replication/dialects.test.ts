@@ -2,10 +2,13 @@
  * Tests which dialect each peer is sent, and what happens to data that a peer does not support. peer-matrix.test.ts
  * compares the data itself.
  */
+
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { seedOf } from '../../support/property-seed.ts';
 import { isInstalled, referenceServer, type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
+import { SeededChoice } from '../differential/seeded-choice.ts';
 import { untilShown } from './info-waits.ts';
 import { failOver, follow, makeEmptyMasters, type Side, startSide } from './peer-sides.ts';
 import { infoBecomes, infoField } from './scripted-master.ts';
@@ -180,6 +183,27 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
       expect(await valkey.client.must(...read)).toEqual(await skein.client.must(...read));
     }
     expect(await valkey.client.must('DBSIZE')).toBe(5);
+  });
+
+  test.each([
+    ['Skein follows Redis', () => [redis, skein]],
+    ['Skein follows Valkey', () => [valkey, skein]],
+    ['Valkey follows Skein', () => [skein, valkey]],
+  ])('a geo search with COUNT stores the same members among equal distances: %s', async (_, sides) => {
+    const [master, replica] = sides();
+    await follow(master, replica);
+    const choice = new SeededChoice(seedOf('GEO_SEED'));
+    const keys = Array.from({ length: 400 }, (_, i) => `{g}${i}`);
+    for (const key of keys) {
+      const [size, places] = [choice.between(2, choice.chance(0.5) ? 16 : 300), choice.between(1, 12)];
+      const members = Array.from({ length: size }, (_, i) => [10 + 0.37 * choice.between(1, places), 50, `m${i}`]);
+      const count = ['COUNT', choice.between(1, size), choice.chance(0.5) ? 'ASC' : 'DESC'];
+      await master.client.must('GEOADD', key, ...members.flat());
+      await master.client.must('GEOSEARCHSTORE', key, key, 'FROMLONLAT', 12, 50, 'BYRADIUS', 500, 'km', ...count);
+    }
+    await runLines(master, `WAIT 1 ${TIMEOUT_MS}`);
+    const reads = keys.map((key) => ['ZRANGE', key, 0, -1]);
+    expect(await replica.client.pipeline(reads)).toEqual(await master.client.pipeline(reads));
   });
 
   test('XTRIM with ACKED stops at the same entry as at the Redis master', async () => {
