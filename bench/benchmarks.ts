@@ -9,7 +9,10 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 
 /** The benchmarks that write a page in bench/results or the tables of a guide. */
 const WRITING: NamedRuns = {
-  applications: ['ioredis and BullMQ: CPU, rate and p99', 'node bench/server/applications/applications.ts'],
+  applications: [
+    'ioredis and BullMQ: CPU, rate and p99',
+    `${INSTALL} && node bench/server/applications/applications.ts`,
+  ],
   sweep: ['the CPU time of every data command, worst first', 'node bench/server/sweep/sweep.ts'],
   speed: [
     'GET, SET, scripts and Pub/Sub over many kinds of connections',
