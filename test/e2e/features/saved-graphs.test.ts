@@ -1,4 +1,5 @@
 /** Real servers save the graphs of a vector set and of an index, and restore them after a restart. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -136,6 +137,15 @@ test('damaged files and an unusable directory cost a warning and a rebuild', asy
   await waitUntil('the failed save', async () => (await field(client, 'last_save_status')) === 'err');
   expect(server.log()).toMatch(/Cannot read the directory.*Cannot save a vector graph/s);
   expect(await infoField(client, 'aof_last_write_status')).toBe('ok');
+});
+
+test('a FIFO or a directory with the name of a graph file does not block the start', async () => {
+  const first = await start({ appendonly: 'yes' });
+  const server = await shutDownAndRestart(first, () => {
+    mkdirSync(join(cacheOf(first), 'directory.graph'), { recursive: true });
+    execFileSync('mkfifo', [join(cacheOf(first), 'fifo.graph')]);
+  });
+  expect(server.log()).toMatch(/(it is not a regular file.*){2}Ready to accept/s);
 });
 
 test('a server without persistence writes no graph', async () => {

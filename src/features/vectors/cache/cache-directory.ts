@@ -1,9 +1,9 @@
 /** The directory of the graph cache, with one file for each saved graph. */
-import { statfsSync } from 'node:fs';
+import { statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { systemFiles as files, OPEN } from '../../../env/files.ts';
 import { randomHex } from '../../../env/random.ts';
-import { GraphFile } from './graph-file.ts';
+import { DamagedGraphError, GraphFile } from './graph-file.ts';
 
 const SUFFIX = { complete: '.graph', temporary: '.tmp' } as const;
 /** The cache leaves this much disk space free for the AOF and for snapshots, whose failure would stop writes. */
@@ -38,6 +38,8 @@ export class CacheDirectory {
 
   /** Opens a file, reads its header and calls `use`. Throws DamagedGraphError. */
   async read<Result>(path: string, use: (file: GraphFile, saved: SavedGraph) => Promise<Result>): Promise<Result> {
+    // Opening a FIFO would block the acceptor until another process opens it for writing.
+    if (!statSync(path).isFile()) throw new DamagedGraphError('it is not a regular file');
     const fd = files.open(path, OPEN.read);
     try {
       const file = new GraphFile(fd);
@@ -49,7 +51,7 @@ export class CacheDirectory {
 
   /**
    * Creates a file of about `bytes` bytes. `fill` writes the frames and returns the header. The file is renamed to its
-   * final name only when it is complete and synced. Throws NoSpaceError.
+   * final name only when it is complete. Throws NoSpaceError.
    */
   async create(bytes: number, fill: (file: GraphFile) => Promise<Int32Array>): Promise<SavedGraph> {
     // This also fails if the data directory was removed, which the cache must not create again.
