@@ -316,7 +316,11 @@ class SettingsLoader {
 
 /** Returns a hint to append to the error for an unknown setting name (the correct syntax or a similar name), or ''. */
 function suggestion(name: string): string {
-  if (/^-|=/.test(name)) return '. Settings are written --name value';
+  return /^-|=/.test(name) ? '. Settings are written --name value' : similarSettingHint(name);
+}
+
+/** Returns ". Did you mean '…'?" with the setting name that is most similar to `name`, or '' if none is similar. */
+export function similarSettingHint(name: string): string {
   const meant = nearestWord(
     name,
     SETTINGS.map((one) => one.name),

@@ -4,7 +4,8 @@ import type { ReplicaOptions, SkeinReplica } from './replica/replica-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /**
- * The options of `createServer()`: every setting of skein.conf under its own name, plus the options below.
+ * The options of `createServer()`: the settings of skein.conf under their own names, plus the options below. The
+ * settings for worker threads, the I/O backend, process management and Raft are not supported.
  *
  * @example
  * const server = await createServer({

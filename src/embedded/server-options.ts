@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { readSecretFiles } from '../config/secret-files.ts';
 import { missingFeatureOf, type Setting, valueWords } from '../config/setting.ts';
 import { type ParseContext, Refusal, type SettingValue } from '../config/settings-codec.ts';
-import type { LoadedSettings } from '../config/settings-parser.ts';
+import { type LoadedSettings, similarSettingHint } from '../config/settings-parser.ts';
 import { SETTINGS, type SettingName, settingByName } from '../config/settings-table.ts';
 import { fromByteString, toByteString } from '../config/settings-words.ts';
 import { makeServerDirectory, realDirectory } from '../env/files.ts';
@@ -67,8 +67,10 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
     for (const [name, value] of Object.entries(given)) {
       if (value === undefined) continue;
       const setting = settingByName(name);
-      if (setting === undefined || (given === options && UNSUPPORTED_WHEN_EMBEDDED.includes(setting.name)))
-        throw skeinError('SKEIN_INVALID_OPTION', `There is no setting ${name}`);
+      if (setting === undefined)
+        throw skeinError('SKEIN_INVALID_OPTION', `Unknown option '${name}'${similarSettingHint(name)}`);
+      if (given === options && UNSUPPORTED_WHEN_EMBEDDED.includes(setting.name))
+        throw skeinError('SKEIN_INVALID_OPTION', `An embedded server does not support the setting '${name}'`);
       if (isForRaft(setting.name))
         throw skeinError(
           'SKEIN_INVALID_OPTION',

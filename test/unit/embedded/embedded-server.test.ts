@@ -72,7 +72,9 @@ describe('createServer', () => {
   });
 
   test.each<[ServerOptions, string]>([
-    [{ nonsense: 1 } as ServerOptions, 'There is no setting nonsense'],
+    [{ nonsense: 1 } as ServerOptions, "Unknown option 'nonsense'"],
+    [{ maxmemoryPolicy: 'allkeys-lru' } as ServerOptions, "Did you mean 'maxmemory-policy'?"],
+    [{ daemonize: true } as ServerOptions, "does not support the setting 'daemonize'"],
     [{ maxmemory: 'much' }, 'Setting maxmemory: argument must be a memory value'],
     [{ appendonly: true }, 'require the setting dir'],
     ['./data' as never, 'must be an object'],
