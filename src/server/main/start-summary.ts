@@ -4,6 +4,7 @@ import { FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { addressText } from '../../env/addresses.ts';
+import { hasNoDirectory } from '../persistence/data-directory.ts';
 
 const FSYNC: Readonly<Record<string, string>> = {
   always: 'a reply waits until its write is on stable storage',
@@ -28,13 +29,14 @@ export function startSummary(
   ];
   return [
     `Listening on ${sockets.join(', ') || 'no port for Redis clients'}`,
-    `Data directory: ${settings.path('dir')}`,
+    `Data directory: ${hasNoDirectory(settings) ? 'none (in memory)' : settings.path('dir')}`,
     `Durability: ${providerDurability ?? durability(settings)}`,
     ...FEATURE_PORTS.map((port) => port.startLine(addressesOf(port.name))),
   ];
 }
 
 function durability(settings: SettingsStore): string {
+  if (hasNoDirectory(settings)) return 'none; set the option dir to persist the data';
   if (!settings.flag('appendonly'))
     return settings.text('save') === ''
       ? 'appendonly no, and no save points: a restart loses all writes since the last SAVE'

@@ -27,6 +27,7 @@ test.each([
   ['--appendfsync always --durability-rule cache:* none', /always: .* except as set by durability-rule$/],
   ['--appendonly no', /since the last snapshot/],
   ['--appendonly no --save', /no save points/],
+  ['--dir skein-without-files-0', /none; set the option dir/],
 ])('promises no more than %s does', (options, text) => {
   expect(summary(options)[2]).toMatch(text);
 });
