@@ -1,6 +1,6 @@
 /**
  * The files through which the processes that open a directory find each other: the ownership lock, and the owner's IPC
- * file (`.skein-….door`). The IPC file is normally a Unix socket in the directory. Where that is impossible (on
+ * file (`.skein-….ipc`). The IPC file is normally a Unix socket in the directory. Where that is impossible (on
  * Windows, or with a long path and no /proc), it is a regular file that contains the socket's address and a secret. The
  * secret is needed because any user can listen at that address once the owner has exited.
  *
@@ -65,7 +65,7 @@ export function removeIpcFile({ dir, name }: JournalLocation): void {
 }
 
 function ipcFileName(name: string): string {
-  return `.skein-${crc32(name).toString(16)}.door`;
+  return `.skein-${crc32(name).toString(16)}.ipc`;
 }
 
 export interface IpcAddress {
@@ -155,7 +155,7 @@ export class IpcPath {
   private addressElsewhere(): string {
     if (IS_WINDOWS) return `\\\\?\\pipe\\skein-${randomHex(16)}`;
     this.temporary = fs.mkdtempSync(join(tmpdir(), 'skein-'));
-    return join(this.temporary, 'door');
+    return join(this.temporary, 'ipc');
   }
 
   /**

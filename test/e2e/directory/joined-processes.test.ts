@@ -346,11 +346,13 @@ describe('who may open', () => {
     await expect(open({ dir: directory })).rejects.toThrow('in use by another server');
   });
 
-  test.runIf(IS_UNIX)('the door lets nobody in who has not written the directory', async () => {
+  test.runIf(IS_UNIX)('the IPC server rejects a client that has not written to the directory', async () => {
     const { dir, db } = await pair();
-    const door = join(dir, readdirSync(dir).find((name) => name.endsWith('.door'))!);
+    const ipcPath = join(dir, readdirSync(dir).find((name) => name.endsWith('.ipc'))!);
     const answerTo = async (...lines: unknown[]): Promise<string> => {
-      const socket = net.connect(door).end(`${lines.map((line) => `${JSON.stringify(line)}\n`).join('')}SET k v\r\n`);
+      const socket = net
+        .connect(ipcPath)
+        .end(`${lines.map((line) => `${JSON.stringify(line)}\n`).join('')}SET k v\r\n`);
       return Buffer.concat(await socket.toArray().catch(() => [])).toString();
     };
     for (const line of [null, 7, { kind: 'db' }, { kind: 'client', token: '' }, 'x'.repeat(2 ** 21)])

@@ -48,11 +48,11 @@ describe.runIf(process.platform === 'linux')('the target of a link keeps its rig
     expect(modeOf(target)).toBe(0o400);
   });
 
-  test('in place of the door', async () => {
-    const [door, listener] = [new IpcPath({ dir, name: 'data' }), net.createServer()];
-    onTestFinished(() => void listener.close(() => door.close()));
+  test('in place of the IPC file', async () => {
+    const [ipcPath, listener] = [new IpcPath({ dir, name: 'data' }), net.createServer()];
+    onTestFinished(() => void listener.close(() => ipcPath.close()));
     plantAfterListen();
-    await expect(door.listen(listener)).rejects.toThrow(REFUSED);
+    await expect(ipcPath.listen(listener)).rejects.toThrow(REFUSED);
     expect(modeOf(target)).toBe(0o400);
   });
 
