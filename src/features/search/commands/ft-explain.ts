@@ -149,17 +149,14 @@ function scopeText(scope: Scope, { fields }: IndexDefinition): string {
   return `@${names.join('|') || 'NULL'}:`;
 }
 
-function vectorText({
-  parameter,
-  field,
-  efRuntime: effort,
-  batchSize,
-  epsilon: margin,
-  isExact,
-  distanceName,
-}: VectorQuery): string {
+function vectorText({ parameter, field, efRuntime, batchSize, epsilon, isExact, distanceName }: VectorQuery): string {
   const policy = isExact === undefined ? undefined : isExact ? 'ADHOC_BF' : 'BATCHES';
-  const options = Object.entries({ EF_RUNTIME: effort, BATCH_SIZE: batchSize, EPSILON: margin, HYBRID_POLICY: policy });
+  const options = Object.entries({
+    EF_RUNTIME: efRuntime,
+    BATCH_SIZE: batchSize,
+    EPSILON: epsilon,
+    HYBRID_POLICY: policy,
+  });
   return [
     `\`${parameter}\` in vector index associated with field @${field.name}`,
     ...options.filter(([, value]) => value !== undefined).map(([name, value]) => `${name} = ${value}`),

@@ -33,7 +33,7 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
  * Returns the `ef` for a VectorSearch: the larger of EF_RUNTIME and BATCH_SIZE, or EXACT for a FLAT field or a
  * brute-force query.
  */
-export function efOf({ field, efRuntime: effort, batchSize = 0, isExact }: VectorQuery): number {
+export function efOf({ field, efRuntime, batchSize = 0, isExact }: VectorQuery): number {
   const { graph } = field.vector!;
-  return graph === null || isExact === true ? EXACT : Math.max(effort ?? graph.efRuntime, batchSize);
+  return graph === null || isExact === true ? EXACT : Math.max(efRuntime ?? graph.efRuntime, batchSize);
 }
