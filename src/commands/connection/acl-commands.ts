@@ -93,8 +93,8 @@ export const ACL_COMMANDS: CommandSpec[] = [
     aclSubcommand('getuser', 3, ADMIN, 'Shows the ACL rules of a user.', 'O(N) for N rules of the user', aclGetuser, {
       arguments: [text('username')],
       history: [
-        ['6.2.0', 'Shows channels.'],
-        ['7.0.0', 'Shows selectors, and keys and channels as rules.'],
+        ['6.2.0', 'Added Pub/Sub channel patterns.'],
+        ['7.0.0', 'Added selectors. Key and channel patterns are returned as rules.'],
       ],
     }),
     helpCommand('ACL', '6.0.0', 'server', [], ACL_HELP),
@@ -102,7 +102,7 @@ export const ACL_COMMANDS: CommandSpec[] = [
     aclSubcommand('load', 2, ADMIN, 'Reloads the users from the ACL file.', PER_USER, aclLoad, { tips: ALL_NODES }),
     aclSubcommand('log', -2, ADMIN, 'Lists recent ACL security events.', 'O(N) for N entries', aclLog, {
       arguments: [optional(oneOf('operation', integer('count'), token('RESET')))],
-      history: [['7.2.0', 'Shows the ID, creation time and update time of each entry.']],
+      history: [['7.2.0', 'Added the ID, creation time and update time of each entry.']],
     }),
     aclSubcommand('save', 2, ADMIN, 'Saves the users to the ACL file.', PER_USER, aclSave, { tips: ALL_NODES }),
     aclSubcommand('setuser', -3, ADMIN, 'Creates a user or modifies its rules.', 'O(N) for N rules', aclSetuser, {

@@ -165,6 +165,6 @@ export class Startup {
  */
 export function portAdvice(port: number): string {
   const { npm_lifecycle_event: script, npm_package_name: name } = process.env;
-  if (script !== 'start' || name !== 'skein-server') return 'Choose another port with --port.';
+  if (script !== 'start' || name !== 'skein-server') return 'Choose another port with the port option.';
   return `Choose another port: npm start -- --port ${port === 65535 ? port - 1 : port + 1}`;
 }

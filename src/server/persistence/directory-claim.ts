@@ -48,7 +48,9 @@ export class Claims {
     try {
       const lock = lockFile(parent, name);
       if (lock === null)
-        return inUse ?? `The data in ${path} are in use by another server. Stop it, or choose another dir.`;
+        return (
+          inUse ?? `The data in ${path} is in use by another server. Stop that server, or set dir to another directory.`
+        );
       this.release(purpose);
       this.held.set(purpose, { path, lock });
       return null;

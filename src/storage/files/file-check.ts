@@ -89,7 +89,7 @@ function outcome(path: string, lines: string[], check: () => CheckedFile): Check
 }
 
 function planDataSet(files: Files, path: string): (CheckedFile | FileTask)[] {
-  const lines = ['the manifest of a data set of Skein'];
+  const lines = ['Skein AOF manifest'];
   let shards = 0;
   const top = outcome(path, lines, () => {
     shards = parseTopManifest(path, readWhole(files, path)).shards;
@@ -141,13 +141,11 @@ function checkChain(
 ): CheckedFile {
   const isBase = (path: string): boolean => /\.base\.(rdb|aof)$/.test(path);
   const last = paths[paths.length - 1];
-  const lines = [
-    `${paths.length} files of shard ${shard} of ${shards}: ${paths.map((path) => basename(path)).join(', ')}`,
-  ];
+  const lines = [`files of shard ${shard} of ${shards}: ${paths.map((path) => basename(path)).join(', ')}`];
   return outcome(last, lines, () => {
     const chain = paths.map((path) => ({ path, isBase: isBase(path) }));
     const { end, endOffset, tornBytes, safe } = scanShard(files, chain, shard, shards);
-    if (end >= 0) lines.push(`position ${end}, durable up to ${safe}, last good offset ${endOffset}`);
+    if (end >= 0) lines.push(`position ${end}, last recorded fsync at ${safe}, last good offset ${endOffset}`);
     if (tornBytes === 0) return whole(last, lines);
     return torn(last, lines, endOffset, tornBytes, true);
   });

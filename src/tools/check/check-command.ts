@@ -40,7 +40,7 @@ subdirectory. The exit status is 0 if all files are valid.
                 This needs as much memory as the server
   --fix         After confirmation, truncate an incomplete write at the end of the last file, and skip the records that cannot be applied.
                 If records are skipped, the original files are kept, and a Raft member becomes a new single-member group.
-                Before that, without asking, it restores missing data from skein.commits, as the server does at startup
+                First, without confirmation, it restores missing writes from the commit log (skein.commits)
   --yes         Do not ask for confirmation
   --databases   The server's "databases" setting, if it is not 16. Not needed for a Raft member
 Stop the server first. Without --replay, two problems are detected only at server startup: a duplicate key in an RDB file,

@@ -20,7 +20,7 @@ Type "help" at the prompt for help on commands.
                       Output format (default: --raw, except on a terminal)
 -d <text> -D <text>   Raw output delimiters: between items, and after replies
 --quoted-input        Interpret escapes in quoted arguments: '"\\x00"'
---show-pushes <yes>   Print RESP3 push messages (yes or no)
+--show-pushes <yn>    Print RESP3 push messages (yes or no)
 
 --tls --cacert <file> --cacertdir <dir> --cert <file> --key <file>
 --insecure --sni <host> --tls-ciphers <list> --tls-ciphersuites <list>

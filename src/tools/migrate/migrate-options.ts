@@ -19,7 +19,7 @@ A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. An omit
 Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then redis://user@host names the user.
 
   --check               Only check both servers and print the report
-  --hand-over           Finally, pause writes at the source and finish the copy. Without this option, you are asked on a terminal
+  --hand-over           After the initial copy, pause writes at the source and finish. Default: prompt on a terminal
   --no-pause            With --hand-over, if the source forbids CLIENT PAUSE: do not pause it. You must stop all writers yourself
   --replace             Delete any existing data at the target
   --skip-unknown-types  Skip keys of types that Skein does not support, and list them

@@ -33,7 +33,7 @@ Search
   --seconds 180          Time budget
   --goal throughput      What to optimize: throughput, p99, or cpu (per command)
   --fsync everysec       Your fsync policy: always, everysec, no, or off (no
-                         append-only file). The result never changes it.
+                         append-only file). The recommendation keeps this policy.
   --compare-fsync <list> Other policies to compare with, or none (default: all)
   --workers <list>  --shards <list>  --connection-routing <list>  --cross-shard <list>
                          Values to try, such as 4,2,8. The first is the baseline.

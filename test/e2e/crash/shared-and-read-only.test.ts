@@ -47,7 +47,7 @@ describeSkein('two servers in one directory', () => {
     for (const path of [directory, alias]) {
       const second = servers.add(await ServerProcess.spawn(options(path)));
       expect((await second.exit()).code).toBe(1);
-      expect(second.log()).toMatch(/The data in \S+appendonlydir are in use by another server/);
+      expect(second.log()).toMatch(/The data in \S+appendonlydir is in use by another server/);
     }
     expect(readFileSync(lastIncrement(directory, 0)).equals(before)).toBe(true);
     await first.kill();

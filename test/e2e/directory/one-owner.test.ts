@@ -21,7 +21,7 @@ afterEach(() => servers.removeAll());
 
 const JOURNAL = { appendonly: 'yes' };
 const SNAPSHOTS = { save: [900, 1] };
-const IN_USE = /are in use by another server/;
+const IN_USE = /is in use by another server/;
 const ELSEWHERE = canUnshare
   ? { command: { ...SKEIN, program: 'unshare', args: [...CONTAINER, SKEIN.program, ...SKEIN.args] } }
   : {};
@@ -93,7 +93,7 @@ test('a server with save points keeps those of all modes out, unless their files
   const directory = newDirectory();
   await servers.start(inside(directory, SNAPSHOTS));
   for (const options of [SNAPSHOTS, JOURNAL, { raft: 'yes', 'raft-port': await freePort() }])
-    expect(await refusal(inside(directory, options, ELSEWHERE))).toMatch(/dump\.rdb are in use by another server/);
+    expect(await refusal(inside(directory, options, ELSEWHERE))).toMatch(/dump\.rdb is in use by another server/);
   await servers.start(inside(directory, { ...SNAPSHOTS, dbfilename: 'other.rdb' }));
 });
 

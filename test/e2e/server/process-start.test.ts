@@ -103,9 +103,9 @@ describeSkein('startup fails', () => {
     appendFileSync(path, '#SKEIN-B');
     const before = readFileSync(path);
     const lines = await refusal({ directory: first.directory, port: first.port });
-    expect(lines.at(-1)).toContain('are in use by another server');
+    expect(lines.at(-1)).toContain('is in use by another server');
     expect((await refusal({ port: first.port })).at(-1)).toBe(
-      `Failed listening on port ${first.port} (tcp), aborting. Choose another port with --port.`,
+      `Failed listening on port ${first.port} (tcp), aborting. Choose another port with the port option.`,
     );
     expect(readFileSync(path).equals(before)).toBe(true);
   });

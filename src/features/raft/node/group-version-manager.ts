@@ -41,7 +41,7 @@ export class GroupVersionManager {
       );
     this.required = version;
     this.thread.network.links.closeOlderThan(version);
-    this.thread.log(`The group has version ${version} now. Earlier versions of Skein can no longer be members`);
+    this.thread.log(`The group's protocol version is now ${version}. Skein releases without this version cannot join`);
     this.storeFormat();
   }
 

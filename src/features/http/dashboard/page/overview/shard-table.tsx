@@ -20,7 +20,7 @@ function LatchFacts({ before, now }: Snapshots) {
           {commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}
         </Fact>
         <Fact name="Busy time lost to locks">{percent(spinning)}</Fact>
-        <Fact name="Clients waiting for locks">{shortNumber(waitingClients)}</Fact>
+        <Fact name="Average clients waiting for locks">{shortNumber(waitingClients)}</Fact>
       </dl>
     </div>
   );
