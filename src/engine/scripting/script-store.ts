@@ -228,7 +228,7 @@ export class ScriptStore {
     return [...this.libraryPayloads(), ...[...this.definitions.values()].map(bodyOf)];
   }
 
-  /** Removes what `globalPayloads` returns. */
+  /** Removes all function libraries and definitions, which are the persistent data outside the keys. */
   flushGlobals(): void {
     this.flushLibraries();
     this.flushDefinitions();

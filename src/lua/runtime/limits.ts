@@ -3,13 +3,13 @@
  * inline, which is cheap, and calls a function in this file when a counter is exhausted. A step is a small unit of
  * work, roughly one byte or element visited.
  *
- * Invariant 1: no code that a script can reach runs for longer than about a millisecond without calling `spend`. This
+ * Invariant 1: no code that a script can reach runs for longer than about a millisecond without charging steps. This
  *              includes library functions that loop over strings or tables.
  *
  * Invariant 2: pcall never catches `SCRIPT_ENDED`, which terminates a script. Only the engine catches it.
  *
- * Invariant 3: the counters only determine when the heap and the stack are measured. A script fails because of a
- *              measurement, never because of a counter (rule "scripts are measured").
+ * Invariant 3: `run.bytes` and `run.spreadValues` only determine when the heap and the stack are measured, and never
+ *              fail a script themselves (rule "scripts are measured"). The call depth has fixed limits.
  *
  * Invariant 4: every concatenated string passes through `joinedText` before a script receives it.
  */

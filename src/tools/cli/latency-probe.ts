@@ -8,7 +8,10 @@ import type { ClientSession } from './client-session.ts';
 const PAUSE_MS = 10;
 const USUAL_INTERVAL_MS = 1000;
 
-/** Prints minimum, maximum, average and the number of samples. Throws LinkError. */
+/**
+ * Measures the latency of PING, and prints the minimum, maximum and average in milliseconds and the sample count:
+ * continuously in text format, otherwise once. Throws LinkError.
+ */
 export async function probeLatency(session: ClientSession): Promise<void> {
   const { format, intervalMs } = session.options;
   const isLive = format === 'text';

@@ -31,7 +31,7 @@ export class Omissions {
   private readonly lossy = new Set<string>();
   /** The number of entries of `unknown` and `lossy` that `list` has already printed. */
   private listed = { unknown: 0, lossy: 0 };
-  /** The functions, indexes and users that the target lacked in the latest comparison, by kind. */
+  /** The functions, indexes and users that were missing or different at the target when last compared, by kind. */
   private readonly missing = new Map<StateKind, { sentence: string; names: readonly string[] }>();
   private readonly listedItems = new Set<string>();
   private readonly options: Allowances;

@@ -115,7 +115,7 @@ export class Hashes implements ValueKind {
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
     if (encoding !== LIST) {
-      // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
+      // `budget` counts blocks, but the table counts buckets. Assume 8 entries per bucket (the table grows above 9).
       const { table, heap, releaseEntry } = this.fields;
       if (table.releaseStep(this.tableOf(root, encoding), Math.ceil(budget / 8), releaseEntry)) return true;
       if (encoding === TABLE) return false;
