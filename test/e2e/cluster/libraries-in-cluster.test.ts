@@ -27,6 +27,9 @@ function ioredis(): Cluster {
   const options = {
     slotsRefreshTimeout: TIMEOUT_MS,
     maxRedirections: 1000,
+    // If the ready check sees cluster_state:fail, the promise of `connect()` never settles (ioredis 5.11). A BullMQ
+    // worker that reconnects during a failover awaits that promise, and stops fetching jobs, also with Redis.
+    enableReadyCheck: false,
     redisOptions: { maxRetriesPerRequest: null },
   };
   return new Cluster(addresses(), options).on('error', ignore);
