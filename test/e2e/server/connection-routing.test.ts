@@ -190,11 +190,12 @@ test('with the default routing, load moves connections, and a busy latch sends c
   for (const key of ['a', 'b']) await admin.must('SETBIT', key, 2 ** 25, 1);
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
   const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];
-  expect(await counts()).toEqual([0, 0]);
+  // A SETBIT above may already have been forwarded, if the shard's owner held the latch for maintenance.
+  const before = await counts();
   let isDone = false;
   const working = clients.map(async (client) => {
     while (!isDone) expect(await client.pipeline([...'abab'].map((key) => ['BITCOUNT', key]))).toEqual([1, 1, 1, 1]);
   });
-  const haveRisen = waitUntil('both have risen', async () => !(await counts()).includes(0));
+  const haveRisen = waitUntil('both have risen', async () => (await counts()).every((count, i) => count > before[i]));
   await Promise.all([haveRisen.finally(() => (isDone = true)), ...working]);
 });
