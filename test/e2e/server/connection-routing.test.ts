@@ -192,6 +192,8 @@ test('with the default routing, load moves connections, and a busy latch sends c
   const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];
   // A SETBIT above may already have been forwarded, if the shard's owner held the latch for maintenance.
   const before = await counts();
+  expect(before[0], 'moves before the load').toBe(0);
+  expect(before[1], 'forwarded commands before the load').toBeLessThanOrEqual(2);
   let isDone = false;
   const working = clients.map(async (client) => {
     while (!isDone) expect(await client.pipeline([...'abab'].map((key) => ['BITCOUNT', key]))).toEqual([1, 1, 1, 1]);
