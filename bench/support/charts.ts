@@ -76,7 +76,8 @@ function drawBars(
   const label = { ...TEXT, show: true, position: 'right', fontSize: 11 };
   const labelled = ({ value, text }: Bar) => ({ value, label: { ...label, formatter: text } });
   return draw(title, footnote, TOP + BOTTOM + 16 * servers.length * loads.size, {
-    grid: { left: 160, right: 110, top: TOP, bottom: BOTTOM },
+    // The left margin exceeds the label width, because the viewer's font can be wider than ECharts estimates.
+    grid: { left: 190, right: 110, top: TOP, bottom: BOTTOM },
     xAxis: { show: false, min: 0, max: 'dataMax' },
     yAxis: {
       type: 'category',
