@@ -98,13 +98,12 @@ for (const load of loads) {
   const rows = all.map((costs, i) => tableLine([specs[i].name, ...Object.values(COLUMNS).map((cell) => cell(costs))]));
   page.add('', `## ${load.title}`, '', tableHead(['', ...Object.keys(COLUMNS)]), ...rows);
   summary.push(tableLine([load.title, ...all.slice(1).map(ratioCell), `≤ ${load.goal}`]));
-  ratios.set(
-    load.title,
-    all.map(({ cpuRatio }) => cpuRatio),
-  );
+  const cpuRatios = all.map(({ cpuRatio }) => cpuRatio);
+  // The README presents the chart as the cost of the default settings.
+  if (load.appendfsync === 'everysec') ratios.set(load.title, cpuRatios);
 }
 page.add('', '## Summary', '', tableHead([ratioTitle, ...specs.slice(1).map(({ name }) => name), 'goal']), ...summary);
 const names = specs.map(({ name }) => name);
-const footnote = `Warm servers, AOF on, ${availableParallelism()} cores. Medians of ${rounds} per-round ratios.`;
+const footnote = `Warm servers, AOF with appendfsync everysec, ${availableParallelism()} cores. Medians of ${rounds} per-round ratios.`;
 page.addChart('applications.svg', 'CPU time per operation', ratioChart(names, ratios, footnote));
 page.save();
