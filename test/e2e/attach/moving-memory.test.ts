@@ -11,6 +11,8 @@ import { endThreads, removeThreadFile, sharedWords, TestThread } from './test-th
 const ROUNDS = Number(process.env['MOVING_MEMORY_ROUNDS'] ?? 1);
 const FILLERS = 12_000;
 const ELEMENTS = 300;
+/** The number of `db` calls in one iteration of `read`. */
+const CALLS_PER_PASS = 6;
 /** Indexes into the Int32Array that the test shares with the reader thread. */
 const STOP = 0;
 const PASSES = 1;
@@ -106,8 +108,7 @@ test('growth, defragmentation, SWAPDB, expiry, eviction and FLUSHALL never show 
   Atomics.store(words, STOP, 1);
   await reading;
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
-  // Checks that reads ran locally in the attached thread: commandstats counts only the reads that were sent to the
-  // server.
-  const [, calls = 0] = /cmdstat_hvals:calls=(\d+)/.exec(String(db.call('INFO', 'commandstats'))) ?? [];
-  expect(Number(calls)).toBeLessThan(words[PASSES]);
+  // Check that reads ran locally in the attached thread. Each call that falls back to the server increments
+  // total_reads_processed, whereas commandstats also counts local calls.
+  expect(info('total_reads_processed')).toBeLessThan(CALLS_PER_PASS * words[PASSES]);
 });

@@ -14,13 +14,13 @@ import { createServer } from '${new URL('embedded/embedded-server.ts', SRC)}';
 const server = await createServer({ port: false, ownThread: true, 'strlen-max': 3 });
 const { db } = server;
 db.set('key', '0123456789');
-// Local reads are missing from the command statistics. A read goes to the server if the latch happens to be held.
-const serverCalls = () => /cmdstat_strlen:calls=\\d+/.exec(db.call('INFO', 'commandstats'))?.[0];
+// Counts the calls sent to the server, including this INFO. A read goes to the server if the latch happens to be held.
+const serverCalls = () => Number(/total_reads_processed:(\\d+)/.exec(db.call('INFO', 'stats'))[1]);
 function readLocally() {
   for (let attempt = 0; attempt < 100; attempt++) {
     const before = serverCalls();
     const length = db.strlen('key');
-    if (serverCalls() === before) return length;
+    if (serverCalls() === before + 1) return length;
   }
   throw new Error('STRLEN never ran in the attached thread');
 }
