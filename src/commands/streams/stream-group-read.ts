@@ -282,11 +282,13 @@ function replyHistory(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const mark = reply.mark();
   const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
   let entries = 0;
+  let isFound = false;
   let isMore = pending.seek(groups.ownOf(consumer), start);
   for (; isMore && entries < max; isMore = pending.tree.next()) {
     const entry = pending.tree.entry();
     pending.entries.loadId(entry, start);
-    if (streams.find(root, start)) {
+    isFound = isFound ? streams.cursor.advanceTo(streams.nodesOf(root), start) : streams.find(root, start);
+    if (isFound) {
       replyEntry(reply, streams.cursor);
       groups.deliver(group, entry, consumer, start, ctx.nowMs, pending.entries.times(entry) + 1);
       effectClaim(ctx, args, key, request.group, streams, group, entry);

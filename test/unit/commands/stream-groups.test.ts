@@ -46,6 +46,25 @@ describe('XREADGROUP', () => {
     );
   });
 
+  it('returns a history that spans several nodes and has acknowledged and deleted entries', () => {
+    const run = fc.tuple(fc.constantFrom('pending', 'acknowledged', 'deleted'), fc.constantFrom(1, 2, 7, 210));
+    const property = fc.property(fc.array(run, { minLength: 1 }), (runs) => {
+      const states = runs.flatMap(([state, length]) => Array.from({ length }, () => state));
+      const server = withGroup(states.length);
+      read(server, 'a', '>');
+      const expected: string[] = [];
+      for (const [i, state] of states.entries()) {
+        const id = `${i + 1}-0`;
+        const fields = state === 'deleted' ? '*-1\r\n' : `*2\r\n${bulk('f')}${bulk(`v${i + 1}`)}`;
+        if (state === 'deleted') server.run('XDEL', 's', id);
+        if (state === 'acknowledged') server.run('XACK', 's', 'g', id);
+        else expected.push(`*2\r\n${bulk(id)}${fields}`);
+      }
+      expect(read(server, 'a', '0')).toBe(`*1\r\n*2\r\n${bulk('s')}*${expected.length}\r\n${expected.join('')}`);
+    });
+    fc.assert(property, { numRuns: 40 });
+  });
+
   it('journals each delivery and the position of the group', () => {
     const server = withGroup(2);
     const now = server.nowMs;

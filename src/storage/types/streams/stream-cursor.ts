@@ -57,27 +57,36 @@ export class StreamCursor {
 
   /** Begins an iteration over the entries with from <= id <= to. `root` is the root of the tree of nodes. */
   begin(root: number, from: StreamId, to: StreamId, reverse: boolean): void {
-    const { tree, order } = this;
     this.from.copy(from);
     this.to.copy(to);
     this.reverse = reverse;
     this.showsDeleted = false;
-    // Start with the last node whose first id is not after `start`, or else with the first node. After XTRIM MINID and
-    // XSETID with a lower id, Redis 7.0 adds entries to a node whose first id is greater than theirs.
-    const start = reverse ? to : from;
-    let found: boolean;
-    if (start.isZero()) {
-      found = tree.first(root);
-    } else {
-      order.probe.copy(start);
-      if (tree.seek(root, start.treeKey(), true)) {
-        found = tree.prev() || tree.first(root);
-      } else {
-        found = tree.last(root);
-      }
-    }
-    this.isOver = !found;
-    if (found) this.openNode();
+    this.isOver = !this.seekNode(root, reverse ? to : from);
+    if (!this.isOver) this.openNode();
+  }
+
+  /**
+   * Moves forwards to the entry with this id, and returns false if there is none. The cursor must be on an entry with a
+   * lower id. Within a node the scan continues at that entry, so ascending lookups scan each node only once.
+   */
+  advanceTo(root: number, id: StreamId): boolean {
+    this.from.copy(id);
+    this.to.copy(id);
+    this.seekNode(root, id);
+    if (this.tree.entry() !== this.node) this.openNode();
+    return this.next();
+  }
+
+  /**
+   * Moves the tree to the last node whose first id is not after `id`, or else to the first node: after XTRIM MINID and
+   * XSETID with a lower id, Redis 7.0 adds entries to a node whose first id is greater than theirs. Returns false if
+   * the stream has no nodes.
+   */
+  private seekNode(root: number, id: StreamId): boolean {
+    const { tree } = this;
+    if (id.isZero()) return tree.first(root);
+    this.order.probe.copy(id);
+    return tree.seek(root, id.treeKey(), true) ? tree.prev() || tree.first(root) : tree.last(root);
   }
 
   private openNode(): void {
