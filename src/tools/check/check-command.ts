@@ -38,13 +38,14 @@ Given a directory, it verifies the manifests in it or, if there are none, its RD
 subdirectory. The exit status is 0 if all files are valid.
   --replay      Also replay the records of a Skein data set or Raft member, and list those that cannot be applied.
                 This needs as much memory as the server
-  --fix         After confirmation, truncate an incomplete write at the end of the last file, and skip the records that cannot be applied.
-                If records are skipped, the original files are kept, and a Raft member becomes a new single-member group.
+  --fix         After confirmation, truncate an incomplete write at the end of the last file, and skip the records
+                that cannot be applied. If records are skipped, the original files are kept, and a Raft member
+                becomes a new single-member group.
                 First, without confirmation, it restores missing writes from the commit log (skein.commits)
   --yes         Do not ask for confirmation
   --databases   The server's "databases" setting, if it is not 16. Not needed for a Raft member
-Stop the server first. Without --replay, two problems are detected only at server startup: a duplicate key in an RDB file,
-and a record that cannot be applied.
+Stop the server first. Without --replay, two problems are detected only at server startup: a duplicate key in an RDB
+file, and a record that cannot be applied.
 `;
 
 const OPTIONS = {

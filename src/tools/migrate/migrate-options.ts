@@ -15,26 +15,32 @@ Migrates all databases and functions between Skein and Redis or Valkey (7.0 or l
 into Skein. It checks both servers, prints a report, copies the data, and compares it.
 The final handover happens only if you request it. The source's data is never modified.
 
-A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. An omitted URL defaults to redis://127.0.0.1:6379.
+A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. The default is redis://127.0.0.1:6379.
 Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then redis://user@host names the user.
 
   --check               Only check both servers and print the report
   --hand-over           After the initial copy, pause writes at the source and finish. Default: prompt on a terminal
-  --no-pause            With --hand-over, if the source forbids CLIENT PAUSE: do not pause it. You must stop all writers yourself
+  --no-pause            With --hand-over, if the source forbids CLIENT PAUSE: do not pause it.
+                        You must stop all writers yourself
   --replace             Delete any existing data at the target
   --skip-unknown-types  Skip keys of types that Skein does not support, and list them
-  --accept-losses       Drop data that the target cannot store, such as hash field expiry times, and list the affected keys
+  --accept-losses       Drop data that the target cannot store, such as hash field expiry times,
+                        and list the affected keys
   --accept-missing <kinds>
-                        Continue even if items of these kinds are missing at the target, and list them: ${KIND_NAMES.join(',')}
-  --aliases <names>     The source's index aliases, separated by commas, or '' if there are none. Redis before 8.10 cannot list them
-  --method <name>       replica: the target replicates the source, and the pause is short. scan: uses SCAN, DUMP and RESTORE; the
-                        pause lasts while all keys are compared. Default: replica if both servers allow it
+                        Continue even if items of these kinds are missing at the target, and list them:
+                        ${KIND_NAMES.join(',')}
+  --aliases <names>     The source's index aliases, separated by commas, or '' if there are none.
+                        Redis before 8.10 cannot list them
+  --method <name>       replica: the target replicates the source, and the pause is short.
+                        scan: uses SCAN, DUMP and RESTORE; the pause lasts while all keys are compared.
+                        Default: replica if both servers allow it
   --source-address <host:port>
                         The address at which the target can reach the source, if it differs from the URL
   --cacert <file>, --cert <file>, --key <file>, --insecure
                         TLS options, as in skein cli. The server's certificate must match the host name
 
-Exit status 0 means success. Otherwise keep your clients on the source and run the same command again, adding --replace if it asks for that.
+Exit status 0 means success. Otherwise keep your clients on the source and run the same command again,
+adding --replace if it asks for that.
 `;
 
 export const METHODS = ['replica', 'scan'] as const;

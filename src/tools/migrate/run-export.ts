@@ -23,11 +23,14 @@ const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory
 Writes all databases and functions of a stopped Skein server or Raft member to one RDB file.
 It changes no data in the server's directory, and needs as much memory as the server.
 
-  --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6), redis-8 (8.8 and later), or valkey-9
+  --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6),
+                     redis-8 (8.8 and later), or valkey-9
   --dir <directory>  The server's data directory. Default: data
-  --accept-losses    Drop data that the chosen server cannot store, such as hash field expiry times, and list the affected keys
+  --accept-losses    Drop data that the chosen server cannot store, such as hash field expiry times,
+                     and list the affected keys
   --accept-missing <kinds>
-                     Continue without these kinds of items, which other servers do not load from the file, and list them: ${UNEXPORTED.map(({ name }) => name).join(',')}
+                     Continue without these kinds of items, which other servers do not load from the file,
+                     and list them: ${UNEXPORTED.map(({ name }) => name).join(',')}
   --replace          Overwrite the file if it exists
   --appendonly yes|no, --databases <number>, --appenddirname <name>, --dbfilename <name>
                      The server's settings. --appendonly is required if both append-only files and an RDB file exist
