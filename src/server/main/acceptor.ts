@@ -403,7 +403,7 @@ export class Acceptor {
     const workers = min === max ? max : `${min} to ${max}`;
     log.line(
       'notice',
-      `${workers} workers, ${access.spaces.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`,
+      `Workers: ${workers}, shards: ${access.spaces.length}, port: ${mainPort(settings)}, PID: ${process.pid}`,
     );
     const notice = NOTICES[this.sockets.mode];
     if (notice !== '') log.line('notice', notice);
