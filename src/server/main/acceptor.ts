@@ -33,7 +33,7 @@ import { readerWorks } from '../net/socket-adoption.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { openSslError } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
-import { TlsStore } from '../net/tls/tls-store.ts';
+import { TLS_REFUSED, TlsStore } from '../net/tls/tls-store.ts';
 import { CommitLogManager } from '../persistence/commit-log-manager.ts';
 import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/data-directory.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
@@ -448,7 +448,8 @@ export class Acceptor {
     const port = this.settings.number('port');
     const failure = await this.listeners.applySettings();
     if (failure === null) return;
-    this.startup.fatalPort(failure.setting === 'port' ? `${failure.fatal} ${portAdvice(port)}` : failure.fatal);
+    const { setting, reason, fatal } = failure;
+    this.startup.fatalPort(reason === TLS_REFUSED ? fatal : `${fatal} ${portAdvice(setting, port)}`);
   }
 
   private async listenUnix(): Promise<void> {

@@ -160,11 +160,12 @@ export class Startup {
 }
 
 /**
- * Returns advice on how to choose another port if `port` is in use. Under `npm start` the advice is a complete command,
- * because npm consumes any options before `--`.
+ * Returns advice for a failure to listen on the port that `setting` configures. `port` is the value of the `port`
+ * setting, whose advice under `npm start` is a complete command, because npm consumes any options before `--`.
  */
-export function portAdvice(port: number): string {
+export function portAdvice(setting: string, port: number): string {
   const { npm_lifecycle_event: script, npm_package_name: name } = process.env;
-  if (script !== 'start' || name !== 'skein-server') return 'Choose another port with the port option.';
+  const isNpmStart = script === 'start' && name === 'skein-server';
+  if (setting !== 'port' || !isNpmStart) return `Choose another port with the ${setting} option.`;
   return `Choose another port: npm start -- --port ${port === 65535 ? port - 1 : port + 1}`;
 }

@@ -109,6 +109,13 @@ describeSkein('startup fails', () => {
     );
     expect(readFileSync(path).equals(before)).toBe(true);
   });
+
+  test('the error for a busy HTTP port names the option to change', async () => {
+    const { port } = await servers.start({ command });
+    expect((await refusal({ skeinOptions: { 'http-port': port } })).at(-1)).toBe(
+      `Failed listening on port ${port} (http), aborting. Choose another port with the http-port option.`,
+    );
+  });
 });
 
 test('a relative log file is in `dir`', async () => {
