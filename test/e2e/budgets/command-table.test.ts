@@ -17,6 +17,8 @@ const MAX_PEAK_BYTES = 600 * 2 ** 20;
  * the whole heap without exceeding MAX_PEAK_BYTES.
  */
 const MAX_START_BYTES = MAX_PEAK_BYTES - 256 * 2 ** 20;
+/** Covers all invocations of one command, which take minutes on a busy machine. MAX_PIECE_MS limits each invocation. */
+const COMMAND_TIMEOUT_MS = 600_000;
 
 /**
  * Commands that run without yielding, in time proportional to argument count × data size, as in Redis and Valkey. They
@@ -79,7 +81,7 @@ test('the lists name commands of the table', () => {
   expect(names.filter((name) => !COMMANDS.byId.some(({ fullName }) => fullName === name))).toEqual([]);
 });
 
-describe.runIf(process.platform === 'linux')('within its budget stays', () => {
+describe.runIf(process.platform === 'linux')('stays within its budget', { timeout: COMMAND_TIMEOUT_MS }, () => {
   let server: WatchedServer | null = null;
   afterAll(() => server?.remove());
 
