@@ -60,7 +60,10 @@ describeSkein('startup fails', () => {
     mkdirSync(dir);
     const taken = setting === 'port' ? { port } : { skeinOptions: { 'http-port': port } };
     const lines = await refusal({ ...taken, options: { ...AOF.options, dir } });
-    expect(lines.at(-1)).toContain(`Failed listening on port ${port}`);
+    const kind = setting === 'port' ? 'tcp' : 'http';
+    expect(lines.at(-1)).toBe(
+      `Failed listening on port ${port} (${kind}), aborting. Choose another port with the ${setting} option.`,
+    );
     expect(readdirSync(dir)).toEqual([]);
   });
 
@@ -108,13 +111,6 @@ describeSkein('startup fails', () => {
       `Failed listening on port ${first.port} (tcp), aborting. Choose another port with the port option.`,
     );
     expect(readFileSync(path).equals(before)).toBe(true);
-  });
-
-  test('the error for a busy HTTP port names the option to change', async () => {
-    const { port } = await servers.start({ command });
-    expect((await refusal({ skeinOptions: { 'http-port': port } })).at(-1)).toBe(
-      `Failed listening on port ${port} (http), aborting. Choose another port with the http-port option.`,
-    );
   });
 });
 
