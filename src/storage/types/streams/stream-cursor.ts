@@ -66,8 +66,9 @@ export class StreamCursor {
   }
 
   /**
-   * Moves forwards to the entry with this id, and returns false if there is none. The cursor must be on an entry with a
-   * lower id. Within a node the scan continues at that entry, so ascending lookups scan each node only once.
+   * Moves forwards to the entry with this id, and returns false if there is none. The previous move must have gone
+   * forwards and found an entry with a lower id. Within a node the scan continues at that entry, so ascending lookups
+   * scan each node only once.
    */
   advanceTo(root: number, id: StreamId): boolean {
     this.from.copy(id);
