@@ -1,7 +1,9 @@
 /**
- * Vector sets beside Redis 8.8, with the default quantization and M: the build of the graph and GET meanwhile, recall
- * against queries a second, memory, and recall after half of the vectors were replaced.
- * A size is vectors x dimensions; the two usual ones take about 45 minutes. Valkey has no vector sets.
+ * Compares vector sets with those of Redis 8.8, using the default quantization and M. Measures the graph build time,
+ * the GET latency during the build, recall versus queries per second, memory, and the recall after half of the vectors
+ * have been replaced. Valkey has no vector sets.
+ *
+ * A size has the form <vectors>x<dimensions>. The two default sizes take 45 to 90 minutes on two cores.
  *
  *   npm run bench -- vector-sets [--queries 500] [--rounds 5] [20000x768 …]
  *
@@ -23,14 +25,17 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const SIZES = positionals.length > 0 ? positionals : ['100000x768', '1000000x128'];
-/** With CAS and several writers Redis builds on all cores, too. Short pipelines keep this process free for the GETs. */
+/**
+ * With CAS and several writers, Redis also builds its graph on all cores. The pipelines are short, so that this process
+ * stays responsive enough to time the GETs.
+ */
 const WRITERS = 4;
 const BATCH = 8;
-/** The servers take turns with these parts of a build, because the speed of a machine changes within minutes. */
+/** A build is split into this many parts, and the servers alternate, because a machine's speed drifts within minutes. */
 const PARTS = 10;
 const READERS = 16;
-const EFFORTS = [16, 24, 32, 48, 64, 100, 200, 400];
-/** Both servers have this EF by default. */
+const EF_VALUES = [16, 24, 32, 48, 64, 100, 200, 400];
+/** The default EF of VSIM on both servers. */
 const DEFAULT_EF = 100;
 const TURN_MS = { warm: 1500, alone: 300, together: 600 } as const;
 const HOUR_MS = 3_600_000;
@@ -39,9 +44,9 @@ const percentile = (times: number[], share: number): number =>
   times.sort((a, b) => a - b)[Math.floor((times.length - 1) * share)];
 const rounded = (number: number): number => Number(number.toPrecision(3));
 
-const vsim = (query: Buffer, effort: number | 'TRUTH'): Command => [
+const vsim = (query: Buffer, ef: number | 'TRUTH'): Command => [
   ...['VSIM', 'v', 'FP32', query],
-  ...(effort === 'TRUTH' ? [effort] : ['EF', effort]),
+  ...(ef === 'TRUTH' ? [ef] : ['EF', ef]),
 ];
 
 function recallOf(found: string[][], truth: string[][]): number {
@@ -49,12 +54,12 @@ function recallOf(found: string[][], truth: string[][]): number {
   return right.length / (10 * found.length);
 }
 
-/** One server with the set `v`, and what has been measured of it. */
+/** A server that stores the vector set `v`, and its measurements. */
 class Contender {
   buildMs = 0;
   readonly getMs: number[] = [];
   bytes = 0;
-  /** Both lists have the order of EFFORTS. */
+  /** `recalls` and `speeds` have one entry for each of EF_VALUES. */
   recalls: number[] = [];
   speeds: { ms: number; perSecond: number }[] = [];
   replacedRecall = 0;
@@ -78,14 +83,14 @@ class Contender {
     return Number(/^used_memory:(\d+)/m.exec(String(await this.clients[0].must('INFO', 'memory')))![1]);
   }
 
-  /** Sets elements [first, end), and waits until the graph has all of them. That of Redis has them at once. */
+  /** Adds or replaces elements [first, end), and waits until all are in the graph. Redis inserts before it replies. */
   private async write(first: number, end: number, elementOf: (i: number) => [Buffer, string]): Promise<void> {
     const send = async (client: RespClient): Promise<void> => {
       while (first < end) {
         const batch = Array.from({ length: Math.min(BATCH, end - first) }, () => elementOf(first++));
         const replies = await client.pipeline(batch.map((element) => ['VADD', 'v', 'FP32', ...element, 'CAS']));
         if (replies.some((reply) => typeof reply !== 'number'))
-          throw new Error(`VADD has failed: ${JSON.stringify(replies)}`);
+          throw new Error(`VADD failed: ${JSON.stringify(replies)}`);
       }
     };
     const isComplete = async (): Promise<boolean> => {
@@ -96,7 +101,7 @@ class Contender {
     await waitUntil('the graph', isComplete, HOUR_MS, 50);
   }
 
-  /** Adds vectors [first, end), and meanwhile reads a key in the shard of the set. */
+  /** Adds vectors [first, end), and concurrently times GETs of a key in the same shard as the vector set. */
   async build(first: number, end: number, vectorAt: (i: number) => Buffer): Promise<void> {
     let isDone = false;
     const beganMs = performance.now();
@@ -114,25 +119,25 @@ class Contender {
     await Promise.all([write(), read()]);
   }
 
-  private async answers(effort: number | 'TRUTH'): Promise<string[][]> {
+  private async answers(ef: number | 'TRUTH'): Promise<string[][]> {
     return (await Promise.all(
-      this.queries.map((query, i) => this.clients[i % READERS].must(...vsim(query, effort))),
+      this.queries.map((query, i) => this.clients[i % READERS].must(...vsim(query, ef))),
     )) as string[][];
   }
 
   async examine(): Promise<void> {
     this.bytes += await this.usedBytes();
     this.truth = await this.answers('TRUTH');
-    for (const effort of EFFORTS) this.recalls.push(recallOf(await this.answers(effort), this.truth));
+    for (const ef of EF_VALUES) this.recalls.push(recallOf(await this.answers(ef), this.truth));
   }
 
-  /** Returns the ms of each query that `clients` have asked during `ms`, one after the other. */
-  private async ask(clients: number, effort: number, ms: number): Promise<number[]> {
+  /** Sends queries for `ms` from `clients` connections, without pipelining. Returns the latency of each query in ms. */
+  private async ask(clients: number, ef: number, ms: number): Promise<number[]> {
     const times: number[] = [];
     const endMs = performance.now() + ms;
     const ask = async (client: RespClient): Promise<void> => {
       for (let sentMs = performance.now(); sentMs < endMs; sentMs = performance.now()) {
-        await client.must(...vsim(this.queries[this.asked++ % this.queries.length], effort));
+        await client.must(...vsim(this.queries[this.asked++ % this.queries.length], ef));
         times.push(performance.now() - sentMs);
       }
     };
@@ -143,12 +148,12 @@ class Contender {
   async speedsOfTurn(): Promise<Contender['speeds']> {
     await this.ask(READERS, DEFAULT_EF, TURN_MS.warm);
     const speeds: Contender['speeds'] = [];
-    for (const effort of EFFORTS) {
+    for (const ef of EF_VALUES) {
       const beganMs = performance.now();
-      const { length } = await this.ask(READERS, effort, TURN_MS.together);
+      const { length } = await this.ask(READERS, ef, TURN_MS.together);
       speeds.push({ ms: 0, perSecond: (1000 * length) / (performance.now() - beganMs) });
     }
-    for (const [i, effort] of EFFORTS.entries()) speeds[i].ms = median(await this.ask(1, effort, TURN_MS.alone));
+    for (const [i, ef] of EF_VALUES.entries()) speeds[i].ms = median(await this.ask(1, ef, TURN_MS.alone));
     return speeds;
   }
 
@@ -159,7 +164,7 @@ class Contender {
   }
 }
 
-/** Returns Skein and Redis. */
+/** Measures one size, and returns the results of Skein and Redis, in that order. */
 async function measure(count: number, dimensions: number): Promise<Contender[]> {
   const vectorAt = makeVectors(1.5 * count + Number(values.queries), dimensions);
   const queries = Array.from({ length: Number(values.queries) }, (_, i) => vectorAt(1.5 * count + i));
@@ -172,15 +177,15 @@ async function measure(count: number, dimensions: number): Promise<Contender[]> 
   for (const one of both) await one.examine();
   const turns = await runInterleaved(both, Number(values.rounds), (one) => one.speedsOfTurn());
   for (const [i, one] of both.entries())
-    one.speeds = EFFORTS.map((_, effort) => mediansOf(turns[i].map((speeds) => speeds[effort])));
+    one.speeds = EF_VALUES.map((_, at) => mediansOf(turns[i].map((speeds) => speeds[at])));
   await Promise.all(both.map((one) => one.replaceHalf(count, vectorAt)));
   await servers.removeAll();
   return both;
 }
 
-/** Queries compare Redis at its default EF with the least EF of Skein whose recall is no lower. */
+/** Returns the summary table. Its query rows compare Redis's default EF with Skein's lowest EF of no lower recall. */
 function summaryOf([skein, redis]: Contender[], count: number): string[] {
-  const usual = EFFORTS.indexOf(DEFAULT_EF);
+  const usual = EF_VALUES.indexOf(DEFAULT_EF);
   const matched = skein.recalls.findIndex((recall) => recall >= redis.recalls[usual]);
   const speedOf = (one: Contender) => one.speeds[one === skein ? matched : usual] ?? { ms: NaN, perSecond: NaN };
   const ratio = (what: string, of: (one: Contender) => number, goal = ''): string =>
@@ -189,12 +194,16 @@ function summaryOf([skein, redis]: Contender[], count: number): string[] {
     tableLine([what, of(skein).toFixed(3), of(redis).toFixed(3), '', goal]);
   return [
     tableHead(['', 'Skein', 'Redis 8.8', '× Redis', 'goal']),
-    ratio(`ms of a query, with EF ${EFFORTS[matched]} and ${DEFAULT_EF}`, (one) => speedOf(one).ms, '≤ 1'),
-    ratio(`queries a second from ${READERS} clients, with the same`, (one) => speedOf(one).perSecond, '≥ 1'),
+    ratio(`query latency in ms, at EF ${EF_VALUES[matched]} and ${DEFAULT_EF}`, (one) => speedOf(one).ms, '≤ 1'),
+    ratio(`queries per second from ${READERS} clients, at the same EFs`, (one) => speedOf(one).perSecond, '≥ 1'),
     ratio('seconds until the graph is complete', (one) => one.buildMs / 1000, '≤ 1'),
-    ratio('p99 of GET meanwhile, ms', (one) => percentile(one.getMs, 0.99)),
+    ratio('p99 of GET during the build, ms', (one) => percentile(one.getMs, 0.99)),
     ratio('bytes per vector', (one) => one.bytes / count, '≤ 1.3'),
-    recall('recall that is lost when half are replaced', (one) => one.recalls[usual] - one.replacedRecall, '≤ 0.02'),
+    recall(
+      'recall loss after replacing half of the vectors',
+      (one) => one.recalls[usual] - one.replacedRecall,
+      '≤ 0.02',
+    ),
   ];
 }
 
@@ -205,20 +214,22 @@ function curveOf(both: Contender[]): string[] {
     rounded(speeds[i].perSecond),
   ];
   return [
-    tableHead(['EF', 'Skein: recall', 'ms', 'a second', 'Redis 8.8: recall', 'ms', 'a second']),
-    ...EFFORTS.map((effort, i) => tableLine([effort, ...both.flatMap((one) => cells(one, i))])),
+    tableHead(['EF', 'Skein: recall', 'ms', 'queries/s', 'Redis 8.8: recall', 'ms', 'queries/s']),
+    ...EF_VALUES.map((ef, i) => tableLine([ef, ...both.flatMap((one) => cells(one, i))])),
   ];
 }
 
 const servers = new ServerGroup();
 try {
-  const lines = [conditions(), `Times of queries are medians of ${values.rounds} alternating runs.`];
+  const lines = [conditions(), `Query times are medians of ${values.rounds} alternating runs.`];
   for (const size of SIZES) {
     const [count, dimensions] = size.split('x').map(Number);
     if (!(count % PARTS === 0 && dimensions > 0))
-      throw new Error(`${size} is no multiple of ${PARTS}, an x, and the dimensions`);
+      throw new Error(
+        `Invalid size '${size}': expected <vectors>x<dimensions>, where <vectors> is a multiple of ${PARTS}`,
+      );
     const both = await measure(count, dimensions);
-    const title = `**${count.toLocaleString('en')} vectors of ${dimensions} numbers**`;
+    const title = `**${count.toLocaleString('en')} vectors of ${dimensions} dimensions**`;
     const tables = ['', title, '', ...summaryOf(both, count), '', ...curveOf(both)];
     print(...tables);
     lines.push(...tables);
