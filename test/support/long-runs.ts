@@ -8,64 +8,64 @@ function vitest(...paths: string[]): string {
 
 const LONG_RUNS: NamedRuns = {
   plants: [
-    'faults that the checkers and the fuzzer must find',
+    'injects faults into the server, and asserts that the checkers and the fuzzer detect them',
     "vitest run --project plants && HUNTS=1 vitest run test/e2e/crash -t 'planted fault'",
   ],
   fuzz: [
-    'random commands against -t restart, replica or raft, for FUZZ_SECONDS (300)',
+    'runs random commands for FUZZ_SECONDS (300) and compares a copy of the data; select it with -t restart, replica or raft',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('e2e/fuzz/records')}`,
   ],
   'fuzz-masters': [
-    'random commands with odd arguments at a master, -t redis-8.8 or valkey-9.1, that Skein follows, for FUZZ_SECONDS (3600)',
+    'replicates random commands with unusual arguments from a master (-t redis-8.8 or valkey-9.1) for FUZZ_SECONDS (3600)',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-3600} ${vitest('e2e/fuzz/peer-masters')}`,
   ],
   'life-cycle': [
-    'LIFE_CYCLE_MB (8,000) of all types through restarts, a sync, a migration and Raft; needs 2.5 times as much memory',
+    'takes LIFE_CYCLE_MB (8,000) of all types through restarts, a full sync, a migration and Raft; needs 2.5 times that memory',
     `LIFE_CYCLE_MB=\${LIFE_CYCLE_MB:-8000} ${vitest('e2e/life-cycle')}`,
   ],
   attacks: [
-    'all hostile clients at once, for ATTACK_SECONDS (600)',
+    'runs all hostile clients concurrently for ATTACK_SECONDS (600)',
     `ATTACK_SECONDS=\${ATTACK_SECONDS:-600} ${vitest('e2e/soak/attacks')}`,
   ],
   connections: [
-    'resets, half-closed and unread connections, a crowd and huge requests, for ATTACK_SECONDS (3600)',
+    'connection resets, half-closed connections, unread replies, connection floods and huge requests, for ATTACK_SECONDS (3600)',
     `ATTACK_SECONDS=\${ATTACK_SECONDS:-3600} ${vitest('e2e/soak/rough-connections')}`,
   ],
   'hostile-tls': [
-    'broken records, resets in the handshake, bad certificates and clients that do not read, for ATTACK_SECONDS (3600)',
+    'corrupt TLS records, resets during the handshake, invalid certificates and clients that do not read, for ATTACK_SECONDS (3600)',
     `TEST_IO_BACKEND=\${TEST_IO_BACKEND:-auto} ATTACK_SECONDS=\${ATTACK_SECONDS:-3600} ${vitest('e2e/soak/hostile-tls')}`,
   ],
   soak: [
-    'half an hour of clients of all kinds, snapshots, a full disk and kills',
+    'a 30-minute soak test with all kinds of clients, snapshots, a full disk and kills',
     `SOAK_SECONDS=1800 ${vitest('e2e/soak/soak')}`,
   ],
   crash: [
-    'kills and power failures, for hours',
+    'crash recovery after kills and simulated power failures; takes hours',
     `CRASH_ROUNDS=50 CRASH_CUTS=100 POWER_ROUNDS=25 CRASH_PASSAGES=100 ${vitest('e2e/crash', 'unit/storage/files')}`,
   ],
   'directory-race': [
-    'eight processes in different namespaces race for one directory, through OWNER_KILLS (1,000) kills of its owner',
+    'eight processes in different namespaces compete for one directory, while its owner is killed OWNER_KILLS (1,000) times',
     `OWNER_KILLS=\${OWNER_KILLS:-1000} ${vitest('e2e/directory/directory-race')}`,
   ],
   'owner-kills': [
-    'four workers of node:cluster count, and transfer money, on one directory, through OWNER_KILLS (200) kills',
+    'four node:cluster workers run increments and transfers on one directory, through OWNER_KILLS (200) kills',
     `OWNER_KILLS=\${OWNER_KILLS:-200} ${vitest('e2e/directory/owner-kills')}`,
   ],
   race: [
-    'concurrent clients under the checkers',
+    'concurrent clients, whose histories are verified by the consistency checkers',
     `CHURN_THREADS=100 MOVES=10000 RACE_ROUNDS=210 RACE_TRANSACTIONS=100000 HUNT_SECONDS=120 ${vitest('e2e/checkers')}`,
   ],
   differential: [
-    'random commands and Lua programs against the reference servers',
+    'compares the results of random commands and Lua programs with those of the reference servers',
     `DIFFERENTIAL_RUNS=1500 LUA_PROGRAMS=10000 VECTOR_COMMANDS=100000 ${vitest('e2e/differential', 'compat/vector-sets')}`,
   ],
   versions: [
-    'CLIENT ONCE, snapshots of connections and histories',
+    'CLIENT ONCE, CLIENT SNAPSHOT and key histories, with more rounds and larger values',
     `PAST_ROUNDS=1500 PAST_ELEMENTS=1000000 ONCE_CRASHES=30 ${vitest('e2e/versions')}`,
   ],
-  json: ['random changes of JSON documents against a model', `JSON_RUNS=5000 ${vitest('unit/features/json')}`],
+  json: ['compares random changes of JSON documents with a model', `JSON_RUNS=5000 ${vitest('unit/features/json')}`],
   search: [
-    'queries against a plain scan after random changes, kills, synchronizations and changes of leader; damaged queries',
+    'compares queries with a full scan after random writes, kills, full syncs and leader changes; also fuzzes the queries',
     `SEARCH_ROUNDS=2000 SEARCH_COMMANDS=10000 SEARCH_SERVER_ROUNDS=8 ${vitest('unit/features/search', 'e2e/features/search-servers')} && ` +
       `SEARCH_KEYS=12000 SEARCH_ROUNDS=30 ${vitest('unit/features/search/search-model')}`,
   ],
@@ -82,7 +82,7 @@ const LONG_RUNS: NamedRuns = {
     'bash test/platforms/wine.sh node_modules/vitest/vitest.mjs run --project parts --project quick',
   ],
   transports: [
-    "the tests of clients and crashes, and Redis's suite, on each of the two transports",
+    "the client, crash and soak tests and Redis's suite, with each of the two I/O backends",
     `for io in node auto; do TEST_IO_BACKEND=$io ${vitest('e2e/clients', 'e2e/crash', 'e2e/soak')} && TEST_IO_BACKEND=$io bash test/compat/run-redis-suite.sh || exit; done`,
   ],
   containers: [
@@ -90,22 +90,25 @@ const LONG_RUNS: NamedRuns = {
     'bash test/deploy/run-containers.sh',
   ],
   'broken-states': [
-    'as root: each broken state turns /readyz, the dashboard and an alert rule red, and back',
+    'as root: asserts that /readyz, the dashboard and an alert rule report each failure state and its recovery',
     `BROKEN_STATES=all ${vitest('e2e/health/broken-states')}`,
   ],
   'no-features': [
-    'the tests of a single server, built with an empty list of features',
+    'the standalone server tests, on a build without any features',
     'node test/support/without-features.ts',
   ],
   suite: ["Redis's own Tcl tests; name units to run only those", 'bash test/compat/run-redis-suite.sh'],
-  'suite-replication': ["Redis's units of replication", 'bash test/compat/run-redis-suite.sh --replication'],
-  'suite-sentinel': ["Redis's tests of Sentinel, with Skein as the servers", 'bash test/compat/run-sentinel-suite.sh'],
+  'suite-replication': ["Redis's replication tests", 'bash test/compat/run-redis-suite.sh --replication'],
+  'suite-sentinel': [
+    "Redis's Sentinel tests, with Skein as the monitored servers",
+    'bash test/compat/run-sentinel-suite.sh',
+  ],
   'suite-cluster': [
-    "Redis's tests of the cluster; with --mixed, every second node is Redis",
+    "Redis's cluster tests; with --mixed, every second node is Redis",
     'bash test/compat/run-cluster-suite.sh',
   ],
   'replication-faults': [
-    '100 runs with kills in each phase of a sync and, as root, with bad links',
+    '100 runs with kills in each phase of a sync and, as root, with network faults',
     `FAULT_RUNS=100 ${vitest('e2e/replication/fault-runs')}`,
   ],
   'replication-failovers': ['1,000 FAILOVERs under load', `FAILOVERS=1000 ${vitest('e2e/replication/many-failovers')}`],
@@ -114,19 +117,19 @@ const LONG_RUNS: NamedRuns = {
     `REPLICATED_COMMANDS=1000000 ${vitest('e2e/replication/random-commands')}`,
   ],
   'peer-matrix': [
-    'data goes to and from Redis 7.0, 8.8 and Valkey 9.1 in every way, for MATRIX_ROUNDS (100)',
+    'transfers data to and from Redis 7.0, Redis 8.8 and Valkey 9.1 by every method, for MATRIX_ROUNDS (100)',
     `MATRIX_ROUNDS=\${MATRIX_ROUNDS:-100} ${vitest('e2e/replication/peer-matrix')}`,
   ],
   migrate: [
-    'skein migrate with a million keys, in and out with each peer, killed and repeated',
+    'skein migrate with a million keys, to and from Redis and Valkey, including interrupted and repeated runs',
     `MIGRATE_KEYS=\${MIGRATE_KEYS:-1000000} ${vitest('e2e/moving/round-trips')}`,
   ],
   'cluster-simulate': [
-    'the cluster bus on virtual time, for BUS_SEEDS (1,000)',
+    'simulates the cluster bus in virtual time, for BUS_SEEDS (1,000)',
     'node test/simulation/cluster/simulate-bus.ts',
   ],
   'cluster-reshard': [
-    '1,000 slots move under load, in each of four ways',
+    'migrates 1,000 slots under load, with each of four methods',
     `RESHARD_SLOTS=1000 ${vitest('e2e/cluster/reshard-under-load')}`,
   ],
   'cluster-faults': [
@@ -134,15 +137,15 @@ const LONG_RUNS: NamedRuns = {
     `CLUSTER_FAULT_RUNS=\${CLUSTER_FAULT_RUNS:-10} ${vitest('e2e/cluster/cluster-fault-runs')}`,
   ],
   'raft-simulate': [
-    'Raft groups on virtual time, for RAFT_SEEDS or RAFT_SECONDS',
+    'simulates Raft groups in virtual time, for RAFT_SEEDS or RAFT_SECONDS',
     'node test/simulation/raft/simulate.ts',
   ],
   'raft-simulate-real': [
-    'the same over the real store, journals and keyspace',
+    'like raft-simulate, but with the real log store, journals and keyspace',
     'node test/simulation/raft/simulate.ts real',
   ],
   'raft-store': [
-    'the files of a member over 20,000 runs with kills and power failures',
+    "recovery of a member's files, in 20,000 runs with kills and simulated power failures",
     `STORE_RUNS=20000 ${vitest('unit/features/raft/store-power-loss')}`,
   ],
   'raft-random': [
@@ -150,22 +153,25 @@ const LONG_RUNS: NamedRuns = {
     `RAFT_STEPS=480 ${vitest('e2e/raft/random-entries')}`,
   ],
   'raft-deposals': [
-    'a leader is deposed alive, with planted faults',
+    'deposes a running leader, also with planted faults',
     'RAFT_PLANTS=1 vitest run test/e2e/raft/deposed-leader',
   ],
   'raft-replicas': [
-    'replicas, backups and the feed of a group over many changes of leader, and with planted faults',
+    'the replicas, backups and change feed of a group across many leader changes, also with planted faults',
     'RAFT_PLANTS=1 vitest run test/e2e/raft/uncommitted-stream',
   ],
   'raft-faults': [
-    'as root: 200 fault runs of 30 s over real processes',
+    'as root: 200 fault injection runs of 30 s each, with real processes',
     'node test/e2e/raft/fault-runs/many-fault-runs.ts',
   ],
   'raft-operator-faults': [
-    "as root: 100 runs with an operator's faults, RAFT_PARALLEL (3) side by side",
+    'as root: 100 runs with operator errors, RAFT_PARALLEL (3) at a time',
     'node test/e2e/raft/operator-runs/many-operator-runs.ts',
   ],
-  'raft-plants': ['as root: planted faults that those runs must find', 'RAFT_PLANTS=1 vitest run --project fault-runs'],
+  'raft-plants': [
+    'as root: asserts that the fault injection runs detect planted faults',
+    'RAFT_PLANTS=1 vitest run --project fault-runs',
+  ],
 };
 
 // The long runs look for races, which require connections on all workers (see default-routing.ts).
