@@ -61,7 +61,10 @@ export interface SettingOptions {
 export interface Setting<N extends string = string> extends Omit<SettingOptions, 'defaultWithoutFile'> {
   readonly name: N;
   readonly codec: Codec;
-  /** Redis's default. */
+  /**
+   * The default, unless `defaultWithoutFile` applies. It usually equals Redis's default, so that an existing redis.conf
+   * keeps its meaning.
+   */
   readonly defaultValue: SettingValue;
   readonly defaultWithoutFile: SettingValue | undefined;
   /** Documentation for skein.conf, one to three sentences. */

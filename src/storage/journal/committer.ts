@@ -84,7 +84,10 @@ export class Committer {
     return this.state === 0;
   }
 
-  /** Tries failed writes again. Returns true if everything is written and the state is clear. */
+  /**
+   * Retries failed AOF writes, and clears `JOURNAL_STATE.writeFailed` if all succeed. Returns true if neither a write
+   * error nor an fsync error remains.
+   */
   private retryWrites(): boolean {
     let failed = false;
     for (let shard = 0; shard < this.groupCommit.journals.length; shard++) {

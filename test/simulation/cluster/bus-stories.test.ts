@@ -10,7 +10,10 @@ import type { BusNode } from './bus-node.ts';
 const OK = { status: 'OK' };
 const NO_EXTENSIONS = { hostname: '', humanName: '', zone: '', groupId: '', forgotten: [] };
 
-/** Forms a cluster with the masters a, b and c. `replica` and nodes[6] replicate a. */
+/**
+ * Forms a cluster of the masters a, b and c, and assigns `replicas` replicas to them round-robin. `replica` is the
+ * first replica of a. With four or more replicas, nodes[6] is the second.
+ */
 function formed(replicas = 3, settings: Partial<BusSettings> = {}) {
   const cluster = new BusCluster(1);
   const [a, b, c, replica] = cluster.form(3, replicas, settings);

@@ -1,4 +1,7 @@
-/** Post-processes the reply to a client's command: applies CLIENT REPLY, and records the reply in the reply ledger. */
+/**
+ * Post-processes the reply to a client's command, and applies CLIENT REPLY. If a commit can fail after the command has
+ * run, the reply is also recorded in the `ReplyLedger`, so that it can be replaced with an error.
+ */
 
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';

@@ -325,8 +325,8 @@ class RdbLoad extends RdbWalk {
   }
 
   /**
-   * Flushes all batches to the keyspace. Always returns false, which signals to `beforeMove` that the buffer may be
-   * overwritten.
+   * Flushes all batches to the keyspace. Always returns false, which the `beforeMove` callback passes to the reader: no
+   * batch refers to the reader's buffer any longer, so the buffer may be overwritten.
    */
   private putAll(): boolean {
     for (const batch of this.batches) if (batch !== null) this.put(batch);
