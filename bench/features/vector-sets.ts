@@ -31,7 +31,7 @@ const SIZES = positionals.length > 0 ? positionals : ['100000x768', '1000000x128
  */
 const WRITERS = 4;
 const BATCH = 8;
-/** A build is split into this many parts, and the servers alternate, because a machine's speed drifts within minutes. */
+/** The servers alternate between this many parts of a build, because a machine's speed drifts within minutes. */
 const PARTS = 10;
 const READERS = 16;
 const EF_VALUES = [16, 24, 32, 48, 64, 100, 200, 400];
