@@ -108,7 +108,6 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
   const build = isWhole ? ctx.build : null;
-  if (build === null && !ks.reserve((end - start) * 2)) return reply.error(ERR.OOM);
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
   const value = build?.value ?? new RdbValueReader(ks);
   value.spend = (work) => ctx.budget.spend(work);

@@ -370,7 +370,9 @@ export class Executor {
     }
     if (frame >= MIN_REFUSED_BYTES && deniable && this.isLargerThanMemoryLimit(command, args, frame))
       return this.refuse(NEVER_FITS);
-    const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
+    // The RDB reader reserves memory element by element, because a DUMP payload can be larger than the largest block.
+    const isDecoded = ctx.build !== null || (command.payloadArg !== 0 && command.spec.payloadSource === undefined);
+    const own = frame - (isDecoded ? args.length(command.payloadArg) : this.large.privateBytes);
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;
     for (let i = 0; i < ctx.heldCount; i++) {
