@@ -89,7 +89,7 @@ class StreamRead {
     from.heldString();
     const { sBuf, sStart, sEnd } = checkedListpack(from);
     if (!this.entries.count(sBuf, sStart)) throw new DamagedRdbError('a stream node is damaged');
-    this.reserve((sEnd - sStart) * 2);
+    this.reserve(sEnd - sStart);
     if (!this.ks.values.streams.addNode(root, this.id, this.entries, sBuf, sStart, sEnd))
       throw new DamagedRdbError('a stream node is out of order');
   }

@@ -229,7 +229,9 @@ export class Hashes implements ValueKind {
     const listBytes = this.list.bytes(this.root);
     const all = (this.list.count(this.root) >> 1) + fields;
     const asTable = this.fields.growthBytes(0, all, listBytes + bytes) + this.fields.heap.growthBytes(0, all);
-    return asTable + (listBytes + bytes + fields * LIST_PAIR_BYTES) * 2 + ROOT_BYTES;
+    // A field or value that is too long for the list goes only into the table.
+    const listed = Math.min(bytes, 2 * fields * this.limits.hashMaxListpackValue);
+    return asTable + (listBytes + listed + fields * LIST_PAIR_BYTES) * 2 + ROOT_BYTES;
   }
 
   /**
