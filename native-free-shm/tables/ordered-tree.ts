@@ -113,9 +113,8 @@ export class OrderedTree extends TreeNodes {
    * Throws if `key` is less than the last key.
    */
   append(root: number, key: number, entry: number): void {
-    const count = this.count(root);
-    if (count === 0) return this.insert(root, key, entry);
-    const leaf = this.descendToRank(root, count - 1);
+    if (this.count(root) === 0) return this.insert(root, key, entry);
+    const leaf = this.descendToLast(root);
     const at = (leaf & OFFSET_MASK) << 2;
     const index = this.i32[leaf >>> SEGMENT_SHIFT][at + FILLED];
     if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1]))

@@ -149,6 +149,23 @@ export class TreeNodes {
     return node;
   }
 
+  /** Returns the last leaf of a tree that is not empty, and records the descent path. */
+  protected descendToLast(root: number): number {
+    const { i32, pathNode, pathAt } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    let node = r[rootAt + TOP];
+    this.depth = r[rootAt + HEIGHT];
+    for (let depth = 0; depth < this.depth; depth++) {
+      const words = i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      pathNode[depth] = node;
+      pathAt[depth] = words[at + FILLED] - 1;
+      node = words[at + CHILDREN + pathAt[depth]];
+    }
+    return node;
+  }
+
   /**
    * Binary search in a leaf: returns the number of elements that sort before (key, probe), including an equal element
    * if `after` is true.
