@@ -16,7 +16,7 @@ const LARGE_PARTS = [
   'test/unit/commands/{bitfield,damaged-payloads,hash-field-expiry,keys-scan,large-data,list-move-many,repeated-draws}.test.ts',
   'test/unit/commands/{stream-groups,stream-references,string-pairs}.test.ts',
   'test/unit/embedded/{adapters/connection-stream,attach/local-reads,db/server-db,db/transaction}.test.ts',
-  'test/unit/engine/dispatch/**/{evictor,huge-values,memory-accounts,memory-rules}.test.ts',
+  'test/unit/engine/dispatch/**/{evictor,huge-values,memory-accounts,memory-rules,stepped-copy}.test.ts',
   'test/unit/engine/{scripting/script-undo,scripting/stopped-scripts,stats/hot-key-table}.test.ts',
   'test/unit/features/{json/json-commands,json/json-model,search/random-commands,search/search-commands,search/search-model}.test.ts',
   'test/unit/features/search/budgets.test.ts',

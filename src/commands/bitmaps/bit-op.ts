@@ -92,7 +92,7 @@ export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
     signalOverwrite(ctx, 2, replacedType(ctx.ks, h), TYPE_STRING);
     storeBytes(ctx, 2, result, length, NO_EXPIRY, h, true);
     ctx.signalModified(2, STRING_EVENT.set);
-    if (recordsResult) effectBytes(ctx, 2, result, length, NO_EXPIRY);
+    if (recordsResult) effectBytes(ctx, 2, result, length, NO_EXPIRY, operation <= BIT_OPERATION.not);
   } else if (h !== 0) {
     removeKey(ctx, 2, h);
   }

@@ -101,8 +101,10 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (ttl < 0) return reply.error('ERR Invalid TTL value, must be >= 0');
   const start = args.starts[3];
   const end = args.ends[3];
-  if (!hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
-  const version = payloadVersion(args.buf, end);
+  // The payload argument is empty if a journal has supplied the value in parts (part-records.ts).
+  const isFromParts = ctx.build?.isFromParts === true;
+  if (!isFromParts && !hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
+  const version = isFromParts ? RDB_VERSION : payloadVersion(args.buf, end);
   if (refusesRdbVersion(ctx, version)) return reply.error(BAD_PAYLOAD);
   const isWhole = ctx.build?.isChecksumValid ?? hasValidPayloadChecksum(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
@@ -137,11 +139,11 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   }
   // Journal the decoded value instead of the payload if the payload could not be replayed: if its checksum is wrong
   // (which DEBUG can allow), or if Redis 7.0 would reject it because of a newer RDB version or a missing checksum.
-  const recordsValue = !isWhole || version > RDB_VERSION || hasNoChecksum(args.buf, end);
+  const recordsValue = !isFromParts && (!isWhole || version > RDB_VERSION || hasNoChecksum(args.buf, end));
   if (recordsValue && !reservePayloadRecord(ctx, ks, 1, bytesOf(ks, value, reader), reply)) return value.drop();
   const oldType = replacedType(ks, old);
   if (old !== 0) ks.remove(ctx.db, old);
-  const h = createKey(ctx, ks, args, value, reader, expiry);
+  const h = createKey(ctx, 1, ctx.db, value, reader, expiry);
   setUsage(ks, h, options.idleSeconds, options.frequency);
   ctx.signalModified(1, GENERIC_EVENT.restore);
   signalOverwrite(ctx, 1, oldType, value.type);
@@ -159,20 +161,20 @@ function formatError({ damage }: RdbValueReader, version: number): string {
   return `${BAD_FORMAT}: ${rdbVersionName(version)}: ${damage.message}. Copy the key as docs/guide/moving.md describes`;
 }
 
-/** Creates the key in argument 1, which must not exist, with the decoded value. Returns the new entry. */
-function createKey(
+/** Creates key argument `arg`, which must not exist in database `db`, with a decoded value. Returns the new entry. */
+export function createKey(
   ctx: CommandContext,
-  ks: Keyspace,
-  args: Args,
+  arg: number,
+  db: number,
   value: RdbValueReader,
   reader: RdbReader,
   expiry: number,
 ): number {
-  const { db } = ctx;
-  const hash = ctx.hashOf(1);
-  const { buf } = args;
-  const start = args.starts[1];
-  const end = args.ends[1];
+  const { ks } = value;
+  const hash = ctx.hashOf(arg);
+  const { buf } = ctx.args;
+  const start = ctx.args.starts[arg];
+  const end = ctx.args.ends[arg];
   if (value.block !== 0) return ks.setPrivate(db, hash, buf, start, end, value.block, reader.sEnd, expiry, 0);
   if (value.type === TYPE_STRING)
     return ks.setString(db, hash, buf, start, end, reader.sBuf, reader.sStart, reader.sEnd, expiry, 0);

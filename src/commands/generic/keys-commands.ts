@@ -20,7 +20,7 @@ import { parseInteger } from '../../resp/numbers.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { del, exists, touch, type } from './keys.ts';
 import { keysInView, randomkeyInView, scanInView } from './keys-in-view.ts';
-import { copy, copyDatabase, move, rename } from './keys-move.ts';
+import { copy, copyDatabase, copyReplaces, move, rename } from './keys-move.ts';
 import { keys, randomkey, scan, scanShard } from './keys-scan.ts';
 import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount, objectVersion } from './object.ts';
 
@@ -116,6 +116,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     summary: 'Renames a key, overwriting the destination if it exists.',
     complexity: 'O(1)',
     arguments: [keyArgument(), keyArgument('newkey', 1)],
+    copiesValue: { replaces: () => true },
     run: (ctx, args, reply) => rename(ctx, args, false, reply),
   }),
   command('renamenx', '1.0.0', 3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'insert')], {
@@ -123,6 +124,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     history: [['3.2.0', 'Identical source and destination names are no longer an error.']],
     arguments: [keyArgument(), keyArgument('newkey', 1)],
+    copiesValue: { replaces: () => false },
     run: (ctx, args, reply) => rename(ctx, args, true, reply),
   }),
   command('copy', '6.2.0', -3, ['write', 'denyoom'], [oneKey(1, 'RO', 'access'), oneKey(2, 'OW', 'update')], {
@@ -135,6 +137,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
       optionalToken('REPLACE'),
     ],
     otherDatabase: { key: 2, number: copyDatabase },
+    copiesValue: { replaces: copyReplaces },
     run: copy,
   }),
   command('move', '1.0.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {

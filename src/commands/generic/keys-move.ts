@@ -2,17 +2,19 @@
  * RENAME, RENAMENX, COPY and MOVE.
  *
  * Within one shard, the command itself is journaled. Across shards, the destination's shard journals the resulting
- * value and, for a rename, the source's shard journals `DEL source` (rule "closed records").
+ * value and, for a rename, the source's shard journals `DEL source` (rule "closed records"). Replicas always get the
+ * command. A large value is copied in steps before the handler runs (src/engine/dispatch/waiting/stepped-copy.ts).
  */
 
-import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
-import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { equalBytes } from '../../../native-free-shm/bytes.ts';
+import { copyBlock } from '../../../native-free-shm/tables/table-copy.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { SteppedCopy } from '../../engine/api/command-steps.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { databaseArgument } from '../../engine/api/integer-arguments.ts';
-import { reservePayloadRecord, reserveRecord } from '../../engine/api/long-records.ts';
+import { reservePayloadRecord } from '../../engine/api/long-records.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
+import { SEQUENCE, writeEnd } from '../../engine/api/records/part-records.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -20,10 +22,9 @@ import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { EXACT_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
-import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
-import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
+import { READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
+import { createKey } from './dump.ts';
 
 const SAME_OBJECT = 'ERR source and destination objects are the same';
 /** Extra memory to reserve for an entry's header, expiry time and slot in the expiry heap. */
@@ -34,38 +35,18 @@ function sameBytes(args: Args, a: number, b: number): boolean {
   return args.length(a) === args.length(b) && equalBytes(buf, starts[a], buf, starts[b], args.length(a));
 }
 
-/**
- * Reserves memory in keyspace `to`, and space in its journal, for copying entry `h` of `from` to key argument 2.
- * Returns false after an error reply. For a collection, RdbValueReader later reserves its own allocations in addition.
- */
-function reserveCopy(
-  ctx: CommandContext,
-  to: Keyspace,
-  from: Keyspace,
-  h: number,
-  args: Args,
-  reply: ReplyWriter,
-): boolean {
-  const isString = from.typeOf(h) === TYPE_STRING;
-  // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
-  const bytes = (isString ? from.valueBytes(h) : from.memoryOf(h, 0)) + args.length(2) + ENTRY_SLACK_BYTES;
-  if (!to.reserve(bytes)) {
-    reply.error(ERR.OOM);
-    return false;
-  }
-  if (from === to) return true;
-  // A large collection needs two serialized payloads: one for the copy and one for the journal record.
-  return isString ? reserveRecord(ctx, to, 1, bytes, reply) : reservePayloadRecord(ctx, to, 1, bytes, reply, 2);
+/** Returns true if the value of entry `h` is copied byte for byte. */
+function isSingleBlock(ks: Keyspace, h: number): boolean {
+  return ks.typeOf(h) === TYPE_STRING || dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block';
 }
 
 /**
- * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The existing destination entry `old` (0 if absent)
- * is removed first, so that the destination counts as a new key, as in Redis. Returns false after an error reply, in
- * which case nothing has changed.
+ * Copies entry `h` of `from` to key argument 2 in database `dbTo`, and journals the copy if it is in another shard. The
+ * existing destination entry `old` (0 if absent) is removed first, so that the destination counts as a new key, as in
+ * Redis. Returns false after an error reply, in which case nothing has changed.
  */
 function writeCopy(
   ctx: CommandContext,
-  args: Args,
   from: Keyspace,
   h: number,
   dbTo: number,
@@ -73,53 +54,56 @@ function writeCopy(
   reply: ReplyWriter,
 ): boolean {
   const to = ctx.space(2, dbTo);
+  const stepped = ctx.stepsResult as SteppedCopy | undefined;
+  const parts = stepped?.parts ?? 0;
+  if (from !== to && parts === 0) {
+    // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
+    if (!reservePayloadRecord(ctx, to, 1, stepped?.bytes ?? from.memoryOf(h, 0), reply, true)) return false;
+  }
+  const store = ctx.build === null && isSingleBlock(from, h) ? storeBlock : storeBuilt;
+  const copied = store(ctx, from, h, dbTo, old);
+  if (typeof copied === 'string') {
+    reply.error(copied);
+    return false;
+  }
+  if (parts > 0)
+    writeEnd((argc) => ctx.records.journalInstead().start(ctx, to, dbTo, argc), SEQUENCE.stepped, parts, to, copied);
+  else if (from !== to) ctx.effectValue(2, true, dbTo);
+  return true;
+}
+
+/** Stores a byte-for-byte copy in `ctx.ks` for `writeCopy`. Returns the new entry, or an error message. */
+function storeBlock(ctx: CommandContext, from: Keyspace, h: number, dbTo: number, old: number): number | string {
+  const { ks: to, args } = ctx;
+  const type = from.typeOf(h);
+  const bytes = type === TYPE_STRING ? from.valueBytes(h) : from.memoryOf(h, 0);
+  if (!to.reserve(bytes + args.length(2) + ENTRY_SLACK_BYTES)) return ERR.OOM;
+  if (old !== 0) to.remove(dbTo, old);
   const expiry = from.expiryOf(h);
   const hash = ctx.hashOf(2);
   const start = args.starts[2];
   const end = args.ends[2];
-  if (from.typeOf(h) === TYPE_STRING) {
-    if (old !== 0) to.remove(dbTo, old);
+  if (type === TYPE_STRING) {
     const raw = from.isRaw(h);
     from.value(h);
-    to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, expiry, 0, raw);
-    return true;
+    return to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, expiry, 0, raw);
   }
-  const type = from.typeOf(h);
-  const encoding = from.encodingOf(h);
-  if (dataTypeOf(type).copy(encoding) === 'block') {
-    const root = copyBlock(from.arena, from.structure(h), to.arena);
-    if (old !== 0) to.remove(dbTo, old);
-    to.createStructure(dbTo, hash, args.buf, start, end, type, root, encoding, expiry, 0);
-    return true;
-  }
-  const payload = payloadOf(from, h, false, EXACT_DIALECT);
-  const value = new RdbValueReader(to);
-  value.keepsForm = true;
-  const outcome = value.read(payload.buf[0], new RdbReader(payload.buf, 1, payload.pos - PAYLOAD_TAIL_BYTES));
-  if (outcome === READ.outOfMemory) {
-    reply.error(ERR.OOM);
-    return false;
-  }
-  if (outcome !== READ.ok) {
-    // The reader has freed its allocations and nothing has changed, so an error reply is safe and the process need not
-    // exit.
-    reply.error(`ERR internal error: the value cannot be copied: ${value.damage?.message}`);
-    return false;
-  }
-  if (old !== 0) to.remove(dbTo, old);
-  to.createStructure(dbTo, hash, args.buf, start, end, value.type, value.root, value.encoding, expiry, 0);
-  return true;
+  const root = copyBlock(from.arena, from.structure(h), to.arena);
+  return to.createStructure(dbTo, hash, args.buf, start, end, type, root, from.encodingOf(h), expiry, 0);
 }
 
-/**
- * Copies `block` from arena `from` to arena `to` and returns the new handle. The caller must have reserved the memory.
- */
-function copyBlock(from: Arena, block: number, to: Arena): number {
-  const bytes = from.blockBytes(block);
-  const copied = to.allocate(bytes);
-  const source = from.buf[block >>> SEGMENT_SHIFT];
-  copyInto(to.buf[copied >>> SEGMENT_SHIFT], (copied & OFFSET_MASK) << 4, source, (block & OFFSET_MASK) << 4, bytes);
-  return copied;
+/** Like `storeBlock`, for the copy that was built in steps, or else for a copy that is built now. */
+function storeBuilt(ctx: CommandContext, from: Keyspace, h: number, dbTo: number, old: number): number | string {
+  const { ks: to, args } = ctx;
+  const build = ctx.build ?? PayloadBuild.copying(from, h, to);
+  const { reader, value } = build;
+  const outcome = build.take();
+  if (outcome !== READ.ok || !to.reserve(args.length(2) + to.table.growthBytes(to.root(dbTo), 1) + ENTRY_SLACK_BYTES)) {
+    value.drop();
+    return value.damage === null ? ERR.OOM : `ERR internal error: the value cannot be copied: ${value.damage.message}`;
+  }
+  if (old !== 0) to.remove(dbTo, old);
+  return createKey(ctx, 2, dbTo, value, reader, from.expiryOf(h));
 }
 
 /**
@@ -150,11 +134,9 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
     if (old !== 0) to.remove(db, old);
     to.rename(db, h, db, ctx.hashOf(2), args.buf, args.starts[2], args.ends[2]);
   } else {
-    if (!reserveCopy(ctx, to, from, h, args, reply)) return;
-    if (!writeCopy(ctx, args, from, h, db, old, reply)) return;
+    if (!writeCopy(ctx, from, h, db, old, reply)) return;
     from.remove(db, h);
-    ctx.effectDelete(1);
-    ctx.effectValue(2);
+    ctx.effectValue(1, true);
   }
   ctx.signalModified(1, GENERIC_EVENT.rename_from);
   ctx.signalModified(2, GENERIC_EVENT.rename_to, 0);
@@ -172,6 +154,12 @@ export function copyDatabase(args: Args): number {
     if (args.equalsIgnoreCase(i, 'db')) return parseInteger(args.buf, args.starts[i + 1], args.ends[i + 1]);
   }
   return -1;
+}
+
+/** Returns true if COPY has the option REPLACE. */
+export function copyReplaces(args: Args): boolean {
+  for (let i = 3; i < args.count; i++) if (args.equalsIgnoreCase(i, 'replace')) return true;
+  return false;
 }
 
 export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -196,9 +184,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (old !== 0 && !replace) return reply.integer(0);
   checkMemoryRule(ctx, from, h, 2, dbTo);
   const oldType = replacedType(ctx.ks, old);
-  if (!reserveCopy(ctx, ctx.ks, from, h, args, reply)) return;
-  if (!writeCopy(ctx, args, from, h, dbTo, old, reply)) return;
-  if (ctx.heldCount > 1) ctx.effectValue(2, dbTo);
+  if (!writeCopy(ctx, from, h, dbTo, old, reply)) return;
   ctx.signalModified(2, GENERIC_EVENT.copy_to, 1, dbTo);
   signalOverwrite(ctx, 2, oldType, from.typeOf(h), dbTo);
   reply.integer(1);

@@ -213,7 +213,9 @@ function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const largest = results.longestBytes() * 2 + LARGEST_OWN_BLOCK_BYTES;
   const needed = lists.growthBytes(count, memberBytes) + LARGEST_OWN_BLOCK_BYTES;
   if (!ks.reserve(needed, Math.min(largest, needed))) return reply.error(ERR.OOM);
-  if (!reservePayloadRecord(ctx, ks, count, memberBytes, reply)) return;
+  // With BY, the order of equal weights can differ on a replica. GET can read keys and fields that have expired.
+  const isDeterministic = request.gets.length === 0 && (request.by === 0 || request.isUnsorted);
+  if (!reservePayloadRecord(ctx, ks, count, memberBytes, reply, isDeterministic)) return;
   let listBytes = 0;
   for (let i = 0; i < count; i++) listBytes += lists.elementBytes(bytes, starts[i], starts[i] + lengths[i]);
   lists.create(count, memberBytes, listBytes);
@@ -227,6 +229,6 @@ function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   signalOverwrite(ctx, arg, replacedType(ks, old), TYPE_LIST);
   ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_LIST, root, encoding, NO_EXPIRY, old);
   ctx.signalModified(arg, GENERIC_EVENT.sortstore, count);
-  ctx.effectValue(arg);
+  ctx.effectValue(arg, isDeterministic);
   reply.integer(count);
 }

@@ -76,7 +76,7 @@ export function finishRemoval(
 
 /**
  * Handles an empty result of a STORE command: replies 0 and deletes key argument `arg` if its entry `old` is not 0. If
- * `recordsValue` is true, the deletion is journaled instead of the command.
+ * `recordsValue` is true, the deletion is recorded instead of the command.
  */
 export function storeEmptyResult(
   ctx: CommandContext,
@@ -115,7 +115,7 @@ export function storeMembers(
   const needed = sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES;
   const largest = Math.max(collector.longestBytes() * 2, PAGE_BLOCK_BYTES, count * 16);
   if (!ks.reserve(needed, Math.min(largest, needed))) return reply.error(ERR.OOM);
-  if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply)) return;
+  if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply, true)) return;
   sets.createIn(encoding);
   for (let i = 0; i < count; i++) {
     // Convert a listpack that cannot hold all `count` members to a hash table now, rather than after filling it.
@@ -130,6 +130,6 @@ export function storeMembers(
     ...([ctx.db, hash, buf, from[arg], to[arg], TYPE_SET, sets.root, sets.encoding, NO_EXPIRY, old] as const),
   );
   ctx.signalModified(arg, event);
-  if (recordsValue) ctx.effectValue(arg);
+  if (recordsValue) ctx.effectValue(arg, true);
   reply.integer(count);
 }

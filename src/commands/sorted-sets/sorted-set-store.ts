@@ -76,7 +76,7 @@ export function storeCollected(
   const largest = Math.max(longest, 1 << 17) + FEW_BYTES;
   if (!ks.reserve(sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES, largest))
     return reply.error(ERR.OOM);
-  if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply)) return;
+  if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply, !mayDiffer)) return;
   sets.createFrom(collector);
   const { root, encoding } = sets;
   const hash = ctx.hashOf(arg);
@@ -85,6 +85,6 @@ export function storeCollected(
   signalOverwrite(ctx, arg, replacedType(ks, old), TYPE_SORTED_SET);
   ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_SORTED_SET, root, encoding, NO_EXPIRY, old);
   ctx.signalModified(arg, event, changes);
-  if (recordsValue) ctx.effectValue(arg);
+  if (recordsValue) ctx.effectValue(arg, !mayDiffer);
   reply.integer(count);
 }

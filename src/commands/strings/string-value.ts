@@ -121,9 +121,19 @@ export function storeBytes(
  * Journals a SET for the value that `storeBytes` has stored; `expiry` is in Unix ms, or NO_EXPIRY. `ctx.effectValue`
  * would write the same record, but V8 copies from shared to shared memory much more slowly than from private memory.
  */
-export function effectBytes(ctx: CommandContext, keyArg: number, bytes: Buffer, length: number, expiry: number): void {
+export function effectBytes(
+  ctx: CommandContext,
+  keyArg: number,
+  bytes: Buffer,
+  length: number,
+  expiry: number,
+  isDeterministic = false,
+): void {
   const { buf, starts, ends } = ctx.args;
-  const effect = ctx.effect(keyArg, expiry === NO_EXPIRY ? 3 : 5);
+  const argc = expiry === NO_EXPIRY ? 3 : 5;
+  const effect = isDeterministic
+    ? ctx.records.journalInstead().start(ctx, ctx.space(keyArg), ctx.db, argc)
+    : ctx.effect(keyArg, argc);
   effect.argText('SET');
   effect.arg(buf, starts[keyArg], ends[keyArg]);
   effect.arg(bytes, 0, length);

@@ -33,7 +33,7 @@ import { ModifiedKeys } from './records/modified-keys.ts';
 import type { RecordSink, RecordWriter } from './records/record-sink.ts';
 import { type RecordingOperation, Records } from './records/records.ts';
 import type { StreamSink } from './records/stream-sink.ts';
-import { recordValue } from './records/value-record.ts';
+import { recordDeletion } from './records/value-record.ts';
 import { DurabilityRules } from './rules/durability-rules.ts';
 import { MemoryRules } from './rules/memory-rules.ts';
 import type { Placement } from './session/placement.ts';
@@ -492,6 +492,11 @@ export class CommandContext implements RecordingOperation {
     return this.placement?.splitsBySlot === true;
   }
 
+  /** See Placement. */
+  get allowsParts(): boolean {
+    return this.placement?.allowsParts !== false;
+  }
+
   /** Returns true if the running command may use this shard, and false if the shard belongs to another region. */
   mayUse(shard: number): boolean {
     return !this.isAdmitted || this.placement!.mayUse(shard);
@@ -692,19 +697,20 @@ export class CommandContext implements RecordingOperation {
 
   /** Records the effect `DEL key` for key argument `arg`. */
   effectDelete(arg: number): void {
-    const effect = this.effect(arg, 2);
-    effect.argText('DEL');
-    effect.arg(this.args.buf, this.args.starts[arg], this.args.ends[arg]);
+    recordDeletion(this.effect(arg, 2), this.args.buf, this.args.starts[arg], this.args.ends[arg]);
   }
 
   /**
-   * Records the current value of key argument `arg` as the command's effect. Used by commands that read keys of other
-   * shards, such as SUNIONSTORE (rule "closed records").
+   * Records the current value of key argument `arg`, or its absence, as the command's effect. With `isDeterministic`,
+   * only the journals need the value, because the command has read other shards; replicas get the command.
    */
-  effectValue(arg: number, db: number = this.db): void {
-    this.hasExplicitEffects = true;
+  effectValue(arg: number, isDeterministic = false, db: number = this.db): void {
+    const records = isDeterministic ? this.records.journalInstead() : this.records;
+    this.hasExplicitEffects ||= !isDeterministic;
     const { buf, starts, ends } = this.args;
     const ks = this.spaces[this.shardOfArg[arg]];
-    recordValue(this.records, this, ks, db, this.hashes[arg], buf, starts[arg], ends[arg]);
+    const h = ks.find(db, this.hashes[arg], buf, starts[arg], ends[arg]);
+    if (h === 0) recordDeletion(records.start(this, ks, db, 2), buf, starts[arg], ends[arg]);
+    else records.takeValue(this, ks, db, h);
   }
 }

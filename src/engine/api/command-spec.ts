@@ -36,6 +36,11 @@ export interface CommandSpec extends CommandFacts {
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
   /** True if the steps and `run` only read the command's single key, so they may run under a shared latch. */
   sharesSteps?: boolean;
+  /**
+   * The command stores the value of key argument 1 under key argument 2. If the value is large and changes its shard,
+   * it is copied in steps before `run` (SteppedCopy). `replaces` returns true if an existing destination is overwritten.
+   */
+  copiesValue?: { replaces(args: Args): boolean };
   run?: DataHandler;
   /**
    * Used instead of `run` after CLIENT SNAPSHOT, for a read command that does more than look up keys

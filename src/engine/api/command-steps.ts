@@ -9,6 +9,14 @@ import type { CommandContext } from './command-context.ts';
 export type Steps<Result = void> = Generator<number, Result, void>;
 export const NO_LATCH = -1;
 
+/** The `stepsResult` of a command whose value was copied in steps (CommandSpec.copiesValue). `ctx.build` is the copy. */
+export interface SteppedCopy {
+  /** The memory that the copy uses. */
+  readonly bytes: number;
+  /** The number of parts in the destination's journal, or 0 if the value has not been journalled. */
+  readonly parts: number;
+}
+
 /**
  * Returns the result of the running command's steps. In EXEC and scripts, which already hold all required latches, the
  * steps have not run yet, so this runs them to completion first.

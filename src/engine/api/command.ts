@@ -32,6 +32,7 @@ export class Command extends CommandInfo {
    */
   readonly fitsPipelineBatch: boolean;
   readonly hasSteps: boolean;
+  readonly copiesValue: boolean;
   /**
    * True if the command only reads its key arguments, so it may run under a shared latch
    * (src/engine/dispatch/shared-reads.ts).
@@ -50,6 +51,7 @@ export class Command extends CommandInfo {
     this.fitsPipelineBatch =
       this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
     this.hasSteps = spec.steps !== undefined;
+    this.copiesValue = spec.copiesValue !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
     this.readsOnlyKeys = isRead && hasKeys && this.isPlain && this.run !== null && !this.hasSteps;

@@ -2,11 +2,13 @@
  * Reserves memory for records that are much longer than their command, such as the result of BITOP. The executor
  * reserves only enough for the command's arguments (rule "nothing fails under a latch").
  */
+
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
+import type { Records } from './records/records.ts';
 
 /** Records shorter than this fit into the space that the executor reserves for every write. */
 const MIN_LONG_BYTES = 512 * 1024;
@@ -17,6 +19,9 @@ const ELEMENT_BYTES = 16;
  * are not freed immediately.
  */
 const GROWTH_FACTOR = 4;
+/** The longest value of a single record, which must stay below the 2 GiB that a server can parse. */
+const MAX_RECORD_BYTES = 2e9;
+const RECORD_TOO_LONG = 'ERR the result is too large to be replicated (2 GB at most)';
 
 /**
  * Reserves memory for a record in shard `ks` with `count` elements that total `bytes` bytes. Call it as the last step
@@ -29,12 +34,12 @@ export function reserveRecord(
   bytes: number,
   reply: ReplyWriter,
 ): boolean {
-  return reserve(ctx, ks, bytes + count * ELEMENT_BYTES, 0, reply);
+  return reserve(ctx, ctx.records, ks, bytes + count * ELEMENT_BYTES, 0, reply);
 }
 
 /**
  * Like `reserveRecord`, for an `effectValue` record of a non-string value. Also accounts for the buffers in which the
- * DUMP payload is built; `payloads` is the number of times that it is built.
+ * DUMP payload is built; `isDeterministic` has the same meaning as in `effectValue`.
  */
 export function reservePayloadRecord(
   ctx: CommandContext,
@@ -42,13 +47,25 @@ export function reservePayloadRecord(
   count: number,
   bytes: number,
   reply: ReplyWriter,
-  payloads = 1,
+  isDeterministic = false,
 ): boolean {
-  return reserve(ctx, ks, bytes + count * ELEMENT_BYTES, payloads, reply);
+  const records = isDeterministic ? ctx.records.journals : ctx.records;
+  const payloadBytes = bytes + count * ELEMENT_BYTES;
+  if (payloadBytes <= MAX_RECORD_BYTES || (ctx.allowsParts && !(records.isStreaming && records.stream!.wants())))
+    return reserve(ctx, records, ks, payloadBytes, 1, reply);
+  reply.error(RECORD_TOO_LONG);
+  return false;
 }
 
-function reserve(ctx: CommandContext, ks: Keyspace, bytes: number, ownCopies: number, reply: ReplyWriter): boolean {
-  const { records, args } = ctx;
+function reserve(
+  ctx: CommandContext,
+  records: Records,
+  ks: Keyspace,
+  bytes: number,
+  ownCopies: number,
+  reply: ReplyWriter,
+): boolean {
+  const { args } = ctx;
   if (bytes < MIN_LONG_BYTES || !records.isWanted(ks.shard)) return true;
   // The replication stream and the durability filter each make their own copy of a record.
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);

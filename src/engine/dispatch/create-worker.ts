@@ -39,6 +39,7 @@ import type { ReplyLedger } from './replies/reply-ledger.ts';
 import type { WorkerRings } from './rings/ring-transport.ts';
 import { BlockedClients } from './waiting/blocked-clients.ts';
 import { ReadyKeys } from './waiting/ready-keys.ts';
+import { SteppedCopies } from './waiting/stepped-copies.ts';
 
 export interface WorkerDeps {
   commands: CommandTable;
@@ -228,6 +229,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     watches,
     blocked,
     executor,
+    copies: new SteppedCopies({ ...deps, executor }, cleanup),
     calls: new CallStatistics(server, timing, deps.counters),
     readyKeys,
     rings,

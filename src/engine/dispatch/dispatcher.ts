@@ -74,6 +74,7 @@ import type { BlockedClients } from './waiting/blocked-clients.ts';
 import { hasLongPayload } from './waiting/long-payloads.ts';
 import { PausedCommands } from './waiting/paused-commands.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
+import type { SteppedCopies } from './waiting/stepped-copies.ts';
 import { WaitingCommands } from './waiting/waiting-commands.ts';
 
 const CHANGES = COUNTER.changes;
@@ -90,6 +91,7 @@ export interface DispatcherDeps {
   readViews: ClientViews;
   blocked: BlockedClients;
   executor: Executor;
+  copies: SteppedCopies;
   facts: GateFacts;
   evictor: Evictor;
   rings: WorkerRings;
@@ -112,6 +114,7 @@ export class Dispatcher {
   /** Decides which commands this node may serve. Null on a server that serves all of its data by itself. */
   placement: Placement | null = null;
   readonly scripts: Scripts;
+  readonly copies: SteppedCopies;
   readonly pipelineBatch: PipelineBatch;
   private readonly server: ServerContext;
   private readonly commands: CommandTable;
@@ -143,6 +146,7 @@ export class Dispatcher {
     this.server = server;
     this.commands = executor.commands;
     this.executor = executor;
+    this.copies = deps.copies;
     this.facts = deps.facts;
     this.memory = executor.memory;
     this.evictor = deps.evictor;
@@ -272,7 +276,10 @@ export class Dispatcher {
     if (command.hasSteps) return this.wait(session, command, args);
     if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
       return this.forward(session, command, args, shard);
-    const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch, bits, FIRST_ATTEMPT);
+    const outcome =
+      shard < 0 && command.copiesValue
+        ? this.copies.execute(session, { command, args, db: session.db, noTouch: session.noTouch }, bits, FIRST_ATTEMPT)
+        : this.executor.execute(command, args, reply, session.db, session.noTouch, bits, FIRST_ATTEMPT);
     if (outcome === DONE) {
       if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
       this.calls.endCall(session, command, args, reply, start, began);

@@ -188,7 +188,7 @@ export class Executor {
   }
 
   /** Runs a command whose latches are held, then releases them. Can return NEEDS_LATCHES only if `isShared`. */
-  private runLatched(
+  runLatched(
     command: Command,
     args: Args,
     reply: ReplyWriter,
@@ -210,6 +210,14 @@ export class Executor {
     this.latching.release();
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
     return result;
+  }
+
+  /** Runs a write after `beginExclusive`, with what its steps have prepared. The latches stay held. */
+  runPrepared(command: Command, args: Args, reply: ReplyWriter, build: Attempt['build'], stepsResult: unknown): void {
+    this.touchHeld(command, args);
+    this.setPrepared(build, stepsResult);
+    this.runAndPublish(command, args, reply, false);
+    this.setPrepared(null, undefined);
   }
 
   private setPrepared(build: Attempt['build'], stepsResult: unknown): void {

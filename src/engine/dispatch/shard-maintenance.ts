@@ -7,9 +7,18 @@ import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
-import { INTEREST, PROCESS, SHARD, type ShardHeader, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import {
+  INTEREST,
+  OPEN_PARTS,
+  PROCESS,
+  SHARD,
+  type ShardHeader,
+  STATE,
+  WAIT_BITS,
+} from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { removeExpiredFields, removeExpiredKey } from '../api/records/expired-keys.ts';
+import { writeAbort } from '../api/records/part-records.ts';
 import type { ShardTime } from './shard-time.ts';
 
 /** Entries removed, or buckets rehashed, per acquisition of the latch. */
@@ -130,6 +139,7 @@ export class ShardMaintenance {
       latch.release();
       return true;
     }
+    if (headers[shard].i32[SHARD.openParts] === OPEN_PARTS.unowned && ctx.leads(shard)) this.abortParts(shard, now);
     const ks = ctx.spaces[shard];
     ctx.refreshRules();
     if (isAhead) time.advance(shard, nowMs);
@@ -147,6 +157,17 @@ export class ShardMaintenance {
     const evicted = this.evictTracked(shard);
     latch.release();
     return expired || collected || freed || rehashed || evicted;
+  }
+
+  /** Tells the readers of the journal to discard the parts of a value that will get no end record. */
+  private abortParts(shard: number, now: number): void {
+    const { args, ctx, headers, reply } = this.deps;
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.begin(args, reply, 0, now, true);
+    writeAbort((argc) => ctx.records.journals.start(ctx, ctx.spaces[shard], 0, argc));
+    ctx.publish();
+    headers[shard].i32[SHARD.openParts] = OPEN_PARTS.none;
   }
 
   /** Evicts tracked keys in excess of tracking-table-max-keys. Returns true if more may need to be evicted. */

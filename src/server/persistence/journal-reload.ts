@@ -113,6 +113,7 @@ export async function replayOpenJournals(
 async function empty(access: ShardAccess): Promise<void> {
   await underAllLatchesSoon(access, () => {
     for (const versions of access.versions) versions.reset();
+    access.renewGeneration();
     for (const space of access.spaces) for (let db = 0; db < space.rootCount; db++) space.flush(db);
     // Resets the shard's time, because records are replayed at time 0 and a shard's time otherwise never decreases.
     for (const header of access.headers) header.f64[SHARD_F64.newestMs] = 0;

@@ -1,16 +1,16 @@
 /** Writes the keys of a shard as journal records. */
+import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
+import { recordValue } from '../../engine/api/records/value-record.ts';
 import type { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import type { BaseWriter } from '../../storage/files/journal-file.ts';
 import { definitionOf } from '../../storage/keyspace/definitions.ts';
-import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 
 /** The destination of the records: a base file, or an open journal. */
 export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
 
 /**
- * Writes each key as the SET or RESTORE command that recreates it, except keys whose durability rule is `none`. The
+ * Writes each key as the records that recreate it, except keys whose durability rule is `none`. The
  * caller must hold the shard's latch. Throws on a disk error.
  */
 export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: DurabilityRules): void {
@@ -59,28 +59,13 @@ export function dumpChanged(ks: Keyspace, writer: RecordSink, before: Durability
 
 function dumpEntry(ks: Keyspace, db: number, h: number, writer: RecordSink): void {
   const { journal } = writer;
-  const expiry = ks.expiryOf(h);
-  ks.key(h);
-  if (ks.typeOf(h) !== TYPE_STRING) {
-    const payload = payloadOf(ks, h, false);
-    journal.command(db, expiry < 0 ? 5 : 6);
-    journal.argText('RESTORE');
-    journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
-    journal.argNumber(Math.max(expiry, 0));
-    journal.arg(payload.buf, 0, payload.pos);
-    journal.argText('REPLACE');
-    if (expiry >= 0) journal.argText('ABSTTL');
-    writer.next();
-    return;
-  }
-  ks.value(h);
-  journal.command(db, expiry < 0 ? 3 : 5);
-  journal.argText('SET');
-  journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
-  journal.arg(ks.vBuf, ks.vStart, ks.vEnd);
-  if (expiry >= 0) {
-    journal.argText('PXAT');
-    journal.argNumber(expiry);
-  }
+  let records = 0;
+  const start = (argc: number): RecordWriter => {
+    // End each part of a large value, so that the journal's memory need not hold the whole value.
+    if (records++ > 0) writer.next();
+    journal.command(db, argc);
+    return journal;
+  };
+  recordValue(start, ks, h, true);
   writer.next();
 }

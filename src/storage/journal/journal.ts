@@ -99,6 +99,11 @@ export class Journal extends RecordLog {
     return this.i32[this.words.policy] as Policy;
   }
 
+  /** A random number that identifies the file to which the records are written. It changes only under the latch. */
+  get fileSalt(): number {
+    return this.i32[this.words.salt];
+  }
+
   // ---- under the latch -------------------------------------------------------------------------------------------
 
   /** Starts the records of an operation. `nowMs` is its monotonic time. */

@@ -50,6 +50,11 @@ export interface DataType {
    * method `block`.
    */
   copy(encoding: number): CopyMethod;
+  /**
+   * Builds a copy of a live value of `from` in `sink` without serializing it, and yields after a few KiB. If the method
+   * is absent or returns null, COPY and RENAME serialize the value and read it again.
+   */
+  clone?(from: Keyspace, value: Structure, sink: ValueSink): Iterable<void> | null;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: number): void;
   /**

@@ -11,6 +11,7 @@ import { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
+import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
@@ -54,6 +55,8 @@ export class ShardAccess {
   readonly doorbells: readonly Doorbell[];
   readonly heartbeats: Heartbeats;
   readonly latchPriority: LatchPriority;
+  /** See PROCESS.copyLock. */
+  readonly copyLock: TicketLock;
   /** The size limits of compact encodings such as listpacks. Each thread updates its copy when the settings change. */
   readonly limits = new SizeLimits();
   /** The LRU or LFU configuration for recording key accesses. Each thread updates its copy when the settings change. */
@@ -111,6 +114,7 @@ export class ShardAccess {
     this.pools = [...new Set(arenas.map(({ pool }) => pool))];
     this.versions = attachVersions(shared.versions, arenas, this.snapshots);
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
+    this.copyLock = new TicketLock(this.process, PROCESS.copyLock, thread, this.doorbells);
   }
 
   /**
@@ -167,7 +171,7 @@ export class ShardAccess {
 
   /**
    * Increments the state generation, so that in all threads the commands that have not started yet are checked by the
-   * gate again.
+   * gate again, and a stepped copy starts over. Call it when permissions or roles change, or a load replaces the data.
    */
   renewGeneration(): void {
     Atomics.add(this.process, PROCESS.state, STATE_GENERATION);

@@ -30,6 +30,7 @@ import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_WORDS } from '../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
+import { TICKET_LOCK_WORDS } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
@@ -108,8 +109,10 @@ export const PROCESS = {
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
   historyRulesText: RULES_AT + 2 * RULES_WORDS,
+  /** The ticket lock that allows one stepped copy at a time (src/engine/dispatch/waiting/stepped-copies.ts). */
+  copyLock: RULES_AT + 3 * RULES_WORDS,
 } as const;
-const PROCESS_WORDS = PROCESS.historyRulesText + RULES_WORDS;
+const PROCESS_WORDS = PROCESS.copyLock + TICKET_LOCK_WORDS;
 
 /**
  * The thread number of the acceptor. Worker i has the number FIRST_WORKER + i, and the journal thread has the first
@@ -214,7 +217,7 @@ export const READ_GATE_BITS =
  * Bits of SHARD.interest. `waiters`, `watches` and `tracking`: a client is blocked on, watches or tracks a key of this
  * shard. `settling`: a blocked client is ready to be served but also needs another shard whose latch was busy; until it
  * has been served, only the operation that serves it may run on this shard (rule "serve before release"). `locks`:
- * MIGRATE has locked a key (rule "a moving key does not change").
+ * MIGRATE or a stepped copy has locked a key (rule "a moving key does not change").
  */
 export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
 /**
@@ -222,6 +225,13 @@ export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, loc
  * `localWrites` marks a writable replica.
  */
 export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as const;
+
+/**
+ * The values of SHARD.openParts: whether the shard's journal has parts of a value without their end
+ * (rule "parts count only with their end"). `writing`: a command is adding parts. `unowned`: the parts are from a
+ * command that was cancelled, or from another node.
+ */
+export const OPEN_PARTS = { none: 0, writing: 1, unowned: 2 } as const;
 
 /** Int32 words of a shard header. */
 export const SHARD = {
@@ -237,6 +247,10 @@ export const SHARD = {
    * under the latch.
    */
   settlers: 49,
+  /** One of OPEN_PARTS. Accessed under the latch. */
+  openParts: 50,
+  /** 1 while a stepped copy reads a value of this shard, whose blocks must not move. Accessed under the latch. */
+  isCopySource: 51,
   /** The latch, see native-free-shm/sync/latch.ts. */
   latch: 128,
 } as const;

@@ -8,8 +8,11 @@
  *
  * The server completes the rescue at its next startup, because only the server knows the member's address.
  */
+
 import { constants, copyFileSync, linkSync, mkdirSync, readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { DONE } from '../../engine/api/session/verdict.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemClock } from '../../env/clock.ts';
 import { OPEN, systemFiles } from '../../env/files.ts';
@@ -75,6 +78,7 @@ class MemberFiles {
     const skippedBefore = trial.skipped.length;
     if (snapshot !== null) data.loadRdb(snapshot.path, shards);
     if (!beginsWithKeys(snapshot?.head, region, this.identity.group.shards)) this.emptyRegions.add(region);
+    const cleanup = new DeferredCleanup(systemClock.uptimeMs, () => {});
     let location = { path: '', offset: 0 };
     const applier = new EntryApplier(data.executor, ({ offset, message }) =>
       trial.skip(location.path, location.offset + offset, message),
@@ -85,8 +89,13 @@ class MemberFiles {
       location = { path, offset };
       const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
-        if (!applier.apply(bytes, shards, systemClock.wallMs()))
+        if (
+          applier.prepare(bytes, shards, false, () => true) !== DONE ||
+          !applier.apply(bytes, shards, systemClock.wallMs())
+        )
           throw new Error('a shard latch is unexpectedly held during offline replay');
+        applier.endEntry(cleanup);
+        cleanup.work();
       } catch (error) {
         if (!(error instanceof HalfAppliedError)) throw error;
         trial.abandon(path, offset, `all records of log entry ${entry.index}, because of ${error.message}`);

@@ -11,14 +11,17 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { keyPositions } from '../spec/command-keys.ts';
 import type { Operation } from './operation.ts';
-import type { RecordWriter } from './record-sink.ts';
-import { type RecordStart, recordValue } from './value-record.ts';
+import type { RecordSink, RecordWriter } from './record-sink.ts';
+import { recordDeletion, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;
 /** An upper bound on the size of a value record, excluding the key and the value. */
 const RECORD_OVERHEAD_BYTES = 128;
 /** Whether all, none or some of a record's keys are journalled. */
 const KEPT = { all: 0, nothing: 1, some: 2 } as const;
+
+/** The journals, without the filter. */
+type RecordStart = Pick<RecordSink, 'start'>;
 
 /** A key whose value is recorded when the command has ended. */
 interface LateRecord {
@@ -173,12 +176,14 @@ export class DurabilityFilter implements RecordWriter {
     for (const db of [a, b]) {
       this.to.start(ctx, ks, db, 1).argText('FLUSHDB');
       if (db === 0 && ks.shard === 0) this.recordDefinitions(ctx, ks);
-      ks.forEach(db, (h) => {
-        if (!isJournalled(ctx, ks, db, h)) return;
-        const key = Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd));
-        recordValue(this.to, ctx, ks, db, ks.hashOf(h), key, 0, key.length);
-      });
+      ks.forEach(db, (h) => this.takeValue(ctx, ks, db, h));
     }
+  }
+
+  /** Records the value of entry `h`, unless its key is not journalled. */
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+    if (ctx.rules?.hasNone && !isJournalled(ctx, ks, db, h)) return;
+    recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, ctx.allowsParts);
   }
 
   /** Re-records the stored definitions, because replaying FLUSHDB removes them although SWAPDB kept them. */
@@ -209,8 +214,11 @@ export class DurabilityFilter implements RecordWriter {
     if (this.late.length === 0) return;
     const { late } = this;
     this.late = [];
-    for (const { ks, db, key } of late)
-      recordValue(this.to, ctx, ks, db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+    for (const { ks, db, key } of late) {
+      const h = ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+      if (h === 0) recordDeletion(this.to.start(ctx, ks, db, 2), key, 0, key.length);
+      else this.takeValue(ctx, ks, db, h);
+    }
   }
 
   private recordLater(ks: Keyspace, db: number, args: Args, count: number): void {

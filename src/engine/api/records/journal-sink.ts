@@ -69,6 +69,10 @@ export class JournalSink extends RecordSink {
     writeCommand(journal, command, args);
   }
 
+  override takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+    this.filter.takeValue(ctx, ks, db, h);
+  }
+
   override hasCapacityForSwap(ctx: Operation, ks: Keyspace, a: number, b: number): boolean {
     return !ctx.rules?.separates(a, b) || this.hasCapacity(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
   }

@@ -40,6 +40,7 @@ export interface Operation {
   // ---- environment
   readonly process: Int32Array | null;
   readonly counters: Float64Array;
+  readonly allowsParts: boolean;
   readonly listening: number;
   readonly rules: DurabilityRules | null;
   readonly changes: KeyChanges | null;

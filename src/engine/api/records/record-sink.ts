@@ -16,6 +16,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from './operation.ts';
+import { recordValue } from './value-record.ts';
 
 /** Receives the arguments of one record, in order. Implementations must copy the bytes. */
 export interface RecordWriter {
@@ -60,6 +61,11 @@ export abstract class RecordSink {
   /** Records the running command verbatim. The command uses a single shard and is deterministic on replay. */
   takeCommand(ctx: Operation, command: CommandInfo): void {
     writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
+  }
+
+  /** Records the value of entry `h`. */
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+    recordValue((argc) => this.start(ctx, ks, db, argc), ks, h, false);
   }
 
   /**

@@ -48,16 +48,21 @@ export class FanOut implements RecordWriter {
 /** Forwards each RecordSink call to all sinks of one CommandContext. See RecordSink for the methods. */
 export class Records {
   readonly stream: StreamSink | null;
+  /** The same sinks without the replication stream. */
+  readonly journals: Records;
   private sinks: readonly RecordSink[];
   private readonly withoutStream: readonly RecordSink[];
   private readonly withStream: readonly RecordSink[];
   private readonly fanOut = new FanOut();
+  /** True from `journalInstead` until the running command is recorded. */
+  private isJournalled = false;
 
   /** `stream` gets records only while there are replicas. */
   constructor(sinks: readonly RecordSink[], stream: StreamSink | null = null) {
     this.stream = stream;
     this.sinks = this.withoutStream = sinks;
     this.withStream = stream === null ? sinks : [...sinks, stream];
+    this.journals = stream === null ? this : new Records(sinks);
   }
 
   /**
@@ -92,7 +97,26 @@ export class Records {
     return this.fanOut.writer;
   }
 
+  /**
+   * Returns the sinks to which a deterministic cross-shard command writes its effects (rule "closed records"). The
+   * replication stream gets the command itself, because a replica has the keys of all shards, and the resulting value
+   * may exceed the replica's output buffer limit. The command must signal a change.
+   */
+  journalInstead(): Records {
+    this.isJournalled = true;
+    return this.journals;
+  }
+
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+    for (const sink of this.sinks) if (sink.wants(ks.shard)) sink.takeValue(ctx, ks, db, h);
+  }
+
   takeCommand(ctx: Operation, command: CommandInfo): void {
+    if (this.isJournalled) {
+      this.isJournalled = false;
+      if (this.isStreaming && this.stream!.wants()) this.stream!.takeCommand(ctx, command);
+      return;
+    }
     const shard = ctx.held[0];
     for (const sink of this.sinks) {
       if (!sink.wants(shard)) continue;

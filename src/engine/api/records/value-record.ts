@@ -2,44 +2,45 @@
  * Records the current value of a key, or that it does not exist. It is used when the command itself cannot be a record,
  * because it reads keys of other shards (rule "closed records") or keys that are not journalled.
  */
+
 import { NO_EXPIRY, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { payloadOf } from '../../../storage/keyspace/rdb/rdb-payload.ts';
-import type { Operation } from './operation.ts';
+import { payloadUpTo } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import { partsOfKey } from '../../../storage/keyspace/rdb/value-parts.ts';
+import type { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
+import { SEQUENCE, type StartRecord, writeEnd, writePart } from './part-records.ts';
 import type { RecordWriter } from './record-sink.ts';
-import { NO_WRITER } from './record-sink.ts';
 
-/** A destination for records: Records, or a journal. */
-export interface RecordStart {
-  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
+/** A value with a longer DUMP payload is journalled in parts. A shorter value gets a RESTORE, which Redis can read. */
+const MAX_PAYLOAD_BYTES = 64 * 2 ** 20;
+
+/**
+ * Writes `SET` or `RESTORE … REPLACE` for entry `h`. With `allowsParts`, a large structure is written in parts instead
+ * (part-records.ts), because no record can be longer than 2 GiB.
+ */
+export function recordValue(start: StartRecord, ks: Keyspace, h: number, allowsParts: boolean): void {
+  const expiry = ks.expiryOf(h);
+  if (ks.typeOf(h) === TYPE_STRING)
+    return recordString(withKey(start(expiry === NO_EXPIRY ? 3 : 5), 'SET', ks, h), ks, h, expiry);
+  const payload = payloadUpTo(allowsParts ? MAX_PAYLOAD_BYTES : Number.POSITIVE_INFINITY, ks, h, false);
+  if (payload !== null)
+    return recordPayload(withKey(start(expiry === NO_EXPIRY ? 5 : 6), 'RESTORE', ks, h), payload, expiry);
+  let count = 0;
+  for (const part of partsOfKey(ks, h)) writePart(start, SEQUENCE.contiguous, count++, part);
+  writeEnd(start, SEQUENCE.contiguous, count, ks, h);
 }
 
-/** Writes `SET`, `RESTORE … REPLACE` or `DEL` for the key buf[start, end), whose hash is `hash`. */
-export function recordValue(
-  to: RecordStart,
-  ctx: Operation,
-  ks: Keyspace,
-  db: number,
-  hash: number,
-  buf: Buffer,
-  start: number,
-  end: number,
-): void {
-  const h = ks.find(db, hash, buf, start, end);
-  if (h === 0) {
-    const record = to.start(ctx, ks, db, 2);
-    record.argText('DEL');
-    record.arg(buf, start, end);
-    return;
-  }
-  const expiry = ks.expiryOf(h);
-  const isString = ks.typeOf(h) === TYPE_STRING;
-  const record = to.start(ctx, ks, db, isString ? (expiry === NO_EXPIRY ? 3 : 5) : expiry === NO_EXPIRY ? 5 : 6);
-  if (record === NO_WRITER) return;
-  record.argText(isString ? 'SET' : 'RESTORE');
+/** Writes `DEL` for the key buf[start, end) to a record that was started with two arguments. */
+export function recordDeletion(record: RecordWriter, buf: Buffer, start: number, end: number): void {
+  record.argText('DEL');
   record.arg(buf, start, end);
-  if (isString) recordString(record, ks, h, expiry);
-  else recordStructure(record, ks, h, expiry);
+}
+
+function withKey(record: RecordWriter, name: string, ks: Keyspace, h: number): RecordWriter {
+  record.argText(name);
+  ks.key(h);
+  record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+  return record;
 }
 
 function recordString(record: RecordWriter, ks: Keyspace, h: number, expiry: number): void {
@@ -50,9 +51,8 @@ function recordString(record: RecordWriter, ks: Keyspace, h: number, expiry: num
   record.argNumber(expiry);
 }
 
-function recordStructure(record: RecordWriter, ks: Keyspace, h: number, expiry: number): void {
+function recordPayload(record: RecordWriter, payload: RdbWriter, expiry: number): void {
   record.argNumber(Math.max(expiry, 0));
-  const payload = payloadOf(ks, h, false);
   record.arg(payload.buf, 0, payload.pos);
   record.argText('REPLACE');
   if (expiry !== NO_EXPIRY) record.argText('ABSTTL');

@@ -194,7 +194,7 @@ export class Transactions {
     modes?.begin(session, exec, null);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, gateBits, attempt);
     if (outcome !== DONE) return outcome;
-    if (atomicBatch.hasLocks && executor.locks.blocksTransaction(transaction)) return atomicBatch.waitForLocks();
+    if (atomicBatch.hasLocks && executor.locks.blocksTransaction(session)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
     // The null reply reveals that a watched key has changed, so it must wait until that change is durable.

@@ -1,12 +1,13 @@
 /**
- * Determines which commands must wait for MIGRATE (rule "a moving key does not change"). Called under the latches, and
- * only if a latched shard has INTEREST.locks. Unlocking a key wakes all workers.
+ * Determines which commands must wait for MIGRATE or a stepped copy (rule "a moving key does not change"). Called under
+ * the latches, and only if a latched shard has INTEREST.locks. Unlocking a key wakes all workers.
  */
 
 import { Args } from '../../../resp/args.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
+import { SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../../api/command-context.ts';
-import type { Transaction } from '../../api/session/transaction.ts';
+import type { Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import type { ShardRouter } from '../shard-router.ts';
@@ -32,8 +33,14 @@ export class KeyLocks {
     return command.spec.keys.length === 0 || this.isAnyKeyLocked(command, args);
   }
 
-  /** Returns true if the transaction must wait. A script in EXEC may write any key, and cannot be undone. */
-  blocksTransaction(transaction: Transaction): boolean {
+  /**
+   * Returns true if the client's transaction must wait. A script in EXEC may write any key, and cannot be undone. An
+   * interactive transaction may also write any key, but waits only for a stepped copy: MIGRATE needs the event loop,
+   * which the caller may be blocking.
+   */
+  blocksTransaction({ multi, transactionBody }: Session): boolean {
+    if (transactionBody !== null && this.tables.some(({ header }) => header[SHARD.isCopySource] !== 0)) return true;
+    const transaction = multi!;
     const args = new Args();
     let at = 0;
     return transaction.commands.some((command) => {

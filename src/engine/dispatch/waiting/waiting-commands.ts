@@ -42,6 +42,7 @@ import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { SLICE_MS, StepRun } from './stepped-commands.ts';
+import type { SteppedCopies } from './stepped-copies.ts';
 
 /** A placeholder for the client of a forwarded command, if that client has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
@@ -81,6 +82,7 @@ interface WaitingCommand {
 export interface WaitingCommandsDeps {
   server: ServerContext;
   executor: Executor;
+  copies: SteppedCopies;
   facts: GateFacts;
   evictor: Evictor;
   reply: ReplyWriter;
@@ -122,7 +124,7 @@ export class WaitingCommands {
   }
 
   get isEmpty(): boolean {
-    return this.items.length === 0;
+    return this.items.length === 0 && this.deps.copies.isIdle;
   }
 
   /**
@@ -196,6 +198,7 @@ export class WaitingCommands {
     const { readyKeys, latchPriority } = this.deps;
     if (readyKeys.isUnsettled) this.serveBlockedClients();
     if (this.items.length > 0) this.attemptAll();
+    this.deps.copies.releaseUnusedLock();
     // Release latch priority that is no longer needed. A request cannot be withdrawn, only released once it is granted.
     if (this.prioritized === null && !this.deps.executor.latching.keepsPriority && latchPriority.mine())
       latchPriority.end();
@@ -279,6 +282,7 @@ export class WaitingCommands {
     this.leavePriority(item);
     endBuild(executor, item.build, server.cleanup);
     item.steps?.abandon();
+    this.deps.copies.cancel(item.session);
     this.answer(item, start);
     return true;
   }
@@ -286,6 +290,7 @@ export class WaitingCommands {
   private abandon(item: WaitingCommand): void {
     endBuild(this.deps.executor, item.build, this.deps.server.cleanup);
     item.steps?.abandon();
+    this.deps.copies.cancel(item.session);
     this.deps.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);
@@ -343,6 +348,8 @@ export class WaitingCommands {
     }
     // No wake-up needs to be requested, because the end of the pause wakes this thread.
     if (mustPause) {
+      // A failover or a shutdown pauses writes, and then waits until no key is locked.
+      this.deps.copies.cancel(item.session);
       this.leavePriority(item);
       return BUSY;
     }
@@ -358,7 +365,8 @@ export class WaitingCommands {
         ? this.runAlone(item, bits, attempt)
         : transactions.run(item.session!, item.command, bits, attempt);
     const ms = calls.timing.stop(began);
-    if (outcome === DONE || item.steps !== null || item.build !== null) item.spentMs += ms;
+    if (outcome === DONE || item.steps !== null || item.build !== null || this.deps.copies.isRunning(item.session))
+      item.spentMs += ms;
     if (priority && !latchPriority.requested()) this.prioritized = null;
     return outcome;
   }
@@ -384,6 +392,7 @@ export class WaitingCommands {
     const shard = executor.router.route(command, args, db);
     if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, bits, attempt);
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, bits, attempt);
+    if (shard === SEVERAL_SHARDS && command.copiesValue) return this.runWithCopy(item, bits, attempt);
     if (shard >= SEVERAL_SHARDS) return executor.execute(command, args, reply, db, item.noTouch, bits, attempt);
     // A region may have been split while the command waited.
     if (executor.ctx.hasRegions) return RETRY;
@@ -398,6 +407,12 @@ export class WaitingCommands {
     const outcome = item.build.isDone
       ? executor.execute(item.command, item.args, reply, item.db, item.noTouch, bits, attempt)
       : continueBuild(executor, item.build, priority);
+    if (outcome === GATE) this.endSlice(item);
+    return outcome;
+  }
+
+  private runWithCopy(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult {
+    const outcome = this.deps.copies.execute(item.session!, item, bits, attempt);
     if (outcome === GATE) this.endSlice(item);
     return outcome;
   }

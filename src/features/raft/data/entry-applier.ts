@@ -8,6 +8,7 @@
 
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Command } from '../../../engine/api/command.ts';
+import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
@@ -17,9 +18,9 @@ import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/w
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
-import { LONG_PAYLOAD_BYTES, type PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
-import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import { OPEN_PARTS, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
 
 /**
@@ -37,6 +38,8 @@ export class EntryApplier {
    * `prepare` has scanned the log entry.
    */
   private builds: Map<number, PayloadBuild> | null = null;
+  /** The parts of values whose end records are still to come, by shard. */
+  private readonly collectors = new Map<number, PartCollector>();
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
@@ -62,7 +65,6 @@ export class EntryApplier {
    * briefly. Returns the result of RecordApplier.buildAhead. The caller must eventually call `endEntry`.
    */
   prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
-    if (entry.length <= LONG_PAYLOAD_BYTES) return DONE;
     for (const build of (this.builds ??= this.findBuilds(entry, shards)).values()) {
       const outcome = this.applier.buildAhead(build, priority, mayGoOn);
       if (outcome !== DONE) return outcome;
@@ -76,9 +78,22 @@ export class EntryApplier {
     this.builds = null;
   }
 
+  /** Frees the parts that this node has aborted as a leader, or that a snapshot has replaced. */
+  dropStaleParts(): void {
+    if (this.builds !== null || this.collectors.size === 0) return;
+    const { headerWords } = this.executor.ctx;
+    for (const shard of this.collectors.keys())
+      if (headerWords[shard][SHARD.openParts] !== OPEN_PARTS.unowned) this.collectors.delete(shard);
+  }
+
+  private collectorOf(shard: number): PartCollector {
+    if (!this.collectors.has(shard)) this.collectors.set(shard, new PartCollector(this.executor.ctx.spaces[shard]));
+    return this.collectors.get(shard)!;
+  }
+
   /**
-   * Starts a build for each large RESTORE record in the log entry. Ignores malformed input, which `apply` reports
-   * later.
+   * Collects the parts of values in the log entry, and starts a build for each complete value and each large RESTORE
+   * record. Must be called once per log entry. Ignores malformed input, which `apply` reports later.
    */
   private findBuilds(entry: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
     const builds = new Map<number, PayloadBuild>();
@@ -92,19 +107,23 @@ export class EntryApplier {
       for (let at = 0, next = 0; at < records.length; at = next) {
         next = reader.read(records, at, records.length, args);
         if (next < 0) break;
-        const command = args.count === 0 ? null : this.executor.commands.lookupOwn(args);
-        if (command === null || command.payloadArg === 0 || this.applier.route(command, args, 0, shard) !== null)
-          continue;
-        if (hasLongPayload(command, args))
-          builds.set(records.byteOffset - entry.byteOffset + at, beginBuild(this.executor, command, args));
+        const build = args.count === 0 ? null : this.buildOf(args, shard);
+        if (build !== null) builds.set(records.byteOffset - entry.byteOffset + at, build);
       }
     }
     return builds;
   }
 
+  private buildOf(args: Args, shard: number): PayloadBuild | null {
+    const command = this.executor.commands.lookupOwn(args);
+    if (command === null) return isPartRecord(args) ? this.collectorOf(shard).add(args) : null;
+    if (command.payloadArg === 0 || this.applier.route(command, args, 0, shard) !== null) return null;
+    return hasLongPayload(command, args) ? beginBuild(this.executor, command, args) : null;
+  }
+
   /**
-   * Applies the parts of a log entry that belong to `shards`. Returns false without any effect if a latch is busy; the
-   * thread is woken later. `priority` has the same meaning as in an Attempt.
+   * Applies the parts of a prepared log entry that belong to `shards`. Returns false without any effect if a latch is
+   * busy; the thread is woken later. `priority` has the same meaning as in an Attempt.
    */
   apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
@@ -183,6 +202,7 @@ export class EntryApplier {
         const command = pipeline.commands[i];
         const args = pipeline.args[i];
         if (command?.fullName === 'select' && args.count === 2) db = Number(args.text(1));
+        else if (command === null && isPartRecord(args)) this.runPartRecord(args, shard, db, start + at);
         else this.run(command, args, shard, db, start + at);
       }
     }
@@ -197,6 +217,15 @@ export class EntryApplier {
     const error = this.applier.route(command, args, db, shard) ?? this.runRouted(command!, args, db, offset);
     if (error !== null)
       this.onBadRecord(new BadEntryError(describeFailedRecord(executor, command, args, db, error), offset));
+  }
+
+  private runPartRecord(args: Args, shard: number, db: number, offset: number): void {
+    const { ctx, commands } = this.executor;
+    ctx.headerWords[shard][SHARD.openParts] = this.collectorOf(shard).isOpen ? OPEN_PARTS.unowned : OPEN_PARTS.none;
+    const restore = restoreOf(args);
+    if (restore === null) return;
+    if (this.builds?.has(offset)) this.run(commands.lookupOwn(restore), restore, shard, db, offset);
+    else this.onBadRecord(new BadEntryError(MISSING_PARTS, offset));
   }
 
   /** Runs a record. Returns its error, or null. */

@@ -54,6 +54,7 @@ export class EntryQueue {
 
   /** Applies the next slice of the queued log entries. It is also called whenever the worker is woken. */
   continue(): void {
+    this.applier.dropStaleParts();
     if (this.requests.length === 0) return;
     const { worker, counters } = this;
     worker.readClock();

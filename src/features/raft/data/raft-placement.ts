@@ -12,6 +12,8 @@ import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import { isWellFormed } from '../../../engine/dispatch/gate.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { VERSION_WITH_PARTS } from '../group-version.ts';
+import { groupVersion } from '../group-view.ts';
 import { MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { LINK_STATE } from '../relayed.ts';
@@ -117,6 +119,10 @@ export class RaftPlacement extends Placement {
 
   override mayUse(shard: number): boolean {
     return this.raft.count === 1 || this.gate.admitted[this.raft.regionOfShard[shard]] !== 0;
+  }
+
+  override get allowsParts(): boolean {
+    return groupVersion(this.raft) >= VERSION_WITH_PARTS;
   }
 
   override leads(shard: number): boolean {

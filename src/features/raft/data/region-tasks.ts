@@ -24,7 +24,7 @@ import { DamageError } from '../../../storage/files/damage.ts';
 import { DataSetError } from '../../../storage/files/data-set.ts';
 import { Journal } from '../../../storage/journal/journal.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
-import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { OPEN_PARTS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, SharedRaftState, type SharedRegionState } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionRequest, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
@@ -163,7 +163,7 @@ export class RegionTasks {
   }
 
   private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
-    const { snapshots, shutdown } = this.acceptor;
+    const { snapshots, shutdown, access } = this.acceptor;
     // Saving is still allowed during the shutdown's leadership transfer, because followers may need a snapshot first.
     if (shutdown.hasBegun && !shutdown.isHandingOver) return { errorText: 'the server is shutting down' };
     if (snapshots.running) return { errorText: SAVE_LATER };
@@ -171,14 +171,16 @@ export class RegionTasks {
     const shards = journals.map(({ shard }) => shard);
     const recordHeads = (): boolean => {
       heads = journals.map((journal) => journal.head());
-      return true;
+      // A snapshot does not contain the parts of an unfinished value (rule "parts count only with their end").
+      return shards.every((shard) => access.headers[shard].i32[SHARD.openParts] === OPEN_PARTS.none);
     };
     let heads: number[] = [];
     const cut = await snapshots.cut(recordHeads, null, shards);
+    if (cut === null) return { errorText: SAVE_LATER };
     begun({ heads });
     const name = basename(path);
     const { errorText } = await snapshots.write(
-      cut!,
+      cut,
       [{ shards, directory: dirname(path), workingName: name, finalName: name }],
       false,
     );

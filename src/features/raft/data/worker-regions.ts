@@ -1,8 +1,10 @@
 /** What a worker does when a region changes its mode (region-tasks.ts). */
+
 import { pause } from '../../../env/pauses.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
+import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { RegionStep } from '../region-messages.ts';
 import type { DataReplies } from './data-replies.ts';
 
@@ -47,7 +49,10 @@ async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Pro
     ctx.heldCount = 0;
     for (const { shard } of spaces) ctx.held[ctx.heldCount++] = shard;
     ctx.begin(args, reply, 0, executor.enterShards(), true);
-    for (const { shard } of spaces) access.versions[shard].reset();
+    for (const { shard } of spaces) {
+      access.versions[shard].reset();
+      access.headers[shard].i32[SHARD.openParts] = OPEN_PARTS.none;
+    }
     for (const ks of spaces) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
     if (first === 0) scripting.store.flushGlobals();
     executor.publish();

@@ -25,6 +25,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     scripting.store.flushGlobals();
     for (const code of libraries) scripting.storeGlobal(Buffer.from(code, 'latin1'));
     for (const versions of access.versions) versions.reset();
+    access.renewGeneration();
     swapDatabases(worker);
   });
   executor.batch.clear();

@@ -55,6 +55,7 @@ export class MasterClient {
     this.commands = new MasterCommands({
       executor,
       hold: dispatcher.pipelineBatch.runner,
+      copies: dispatcher.copies,
       calls: dispatcher.calls,
       transactions: dispatcher.transactions,
       scripting,

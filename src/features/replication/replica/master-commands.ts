@@ -15,7 +15,7 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
-import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/session/verdict.ts';
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
@@ -27,6 +27,7 @@ import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batc
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
@@ -72,6 +73,7 @@ function writesDatabase(command: Command): boolean {
 export interface MasterCommandsDeps {
   readonly executor: Executor;
   readonly hold: PipelineBatchRunner;
+  readonly copies: SteppedCopies;
   readonly calls: CallStatistics;
   readonly transactions: Transactions;
   readonly scripting: ScriptRuntime;
@@ -191,7 +193,10 @@ export class MasterCommands implements MasterClientState {
     while (this.pos < input.length) {
       const bits = stateBits();
       const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
-      if (!isReplica || (bits & HOLDING_BITS) !== 0) return STOP.waiting;
+      if (!isReplica || (bits & HOLDING_BITS) !== 0) {
+        this.deps.copies.cancel(session);
+        return STOP.waiting;
+      }
       const next = this.pipeline.read(this.reader, input, this.pos, input.length, session.db);
       if (next < 0) return next === NEED_MORE ? STOP.input : STOP.malformed;
       const outcome = this.runPipeline(input, bits);
@@ -385,6 +390,8 @@ export class MasterCommands implements MasterClientState {
       if (error !== null) reply.error(error);
       else if (hasLongPayload(command, args) && Number.isFinite(this.endMs))
         return this.runWithBuild(command, args, bits);
+      else if (command.copiesValue && this.deps.executor.ctx.heldCount > 1)
+        return this.runWithCopy(command, args, bits, attempt);
       else return this.applier.apply(command, args, session.db, reply, bits, attempt);
     }
     return DONE;
@@ -408,6 +415,18 @@ export class MasterCommands implements MasterClientState {
     return outcome;
   }
 
+  /** Runs a cross-shard RENAME or COPY. Returns GATE if the time slice ends before a large value has been copied. */
+  private runWithCopy(command: Command, args: Args, bits: number, attempt: Attempt): ExecutionResult {
+    const { copies, session, reply } = this.deps;
+    if (Number.isFinite(this.endMs)) {
+      const outcome = copies.execute(session, { command, args, db: session.db, noTouch: false }, bits, attempt);
+      if (outcome === GATE) this.attempts = 0;
+      return outcome;
+    }
+    copies.cancel(session);
+    return this.applier.apply(command, args, session.db, reply, bits, attempt);
+  }
+
   private endBuild(): void {
     endBuild(this.deps.executor, this.build, this.deps.session.server.cleanup);
     this.build = null;
@@ -417,6 +436,7 @@ export class MasterCommands implements MasterClientState {
   close(): void {
     this.deps.session.leave();
     this.endBuild();
+    this.deps.copies.cancel(this.deps.session);
     this.leavePriority();
   }
 

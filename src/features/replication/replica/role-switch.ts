@@ -16,6 +16,7 @@ import { switchFeed } from '../feed/feed-switch.ts';
 export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
   const isReplica = settings.text('replicaof') !== '';
   const isReadOnly = settings.flag('replica-read-only');
+  access.renewGeneration();
   access.setState(STATE.replica, isReplica);
   access.setState(STATE.readOnly, isReplica && isReadOnly);
   if (isReplica && !isReadOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.localWrites);

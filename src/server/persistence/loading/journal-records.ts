@@ -6,8 +6,9 @@
 
 import { dirname } from 'node:path';
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
+import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
-import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
+import { FIRST_ATTEMPT, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import {
@@ -19,6 +20,7 @@ import {
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { BadRecordError } from '../../../storage/files/damage.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 
 /** Applies the journal records of one shard, and throws BadRecordError for one that fails. */
@@ -28,6 +30,9 @@ export class JournalRecords {
   private readonly access: ShardAccess;
   private readonly shard: number;
   private readonly reply = new ReplyWriter();
+  private readonly parts: PartCollector;
+  /** The value of an end record that has to be retried. */
+  private build: PayloadBuild | null = null;
 
   /** `executor` must not journal, and its clock must be at 0. */
   constructor(executor: Executor, access: ShardAccess, shard: number) {
@@ -35,6 +40,7 @@ export class JournalRecords {
     this.applier = new RecordApplier(executor, FROM_FILE);
     this.access = access;
     this.shard = shard;
+    this.parts = new PartCollector(access.spaces[shard]);
   }
 
   /**
@@ -42,14 +48,15 @@ export class JournalRecords {
    * state has changed; the caller must then retry. Throws BadRecordError if the record fails. A failed record has
    * changed no data, unless the error's `cause` is a HalfAppliedError.
    */
-  apply(db: number, args: Args, path: string, offset: number): boolean {
+  apply(db: number, args: Args, path: string, offset: number, attempt = FIRST_ATTEMPT): boolean {
     const { executor, applier, reply } = this;
     const command = executor.commands.lookupOwn(args);
+    if (command === null && isPartRecord(args)) return this.applyPart(db, args, path, offset);
     let error = applier.route(command, args, db, this.shard);
     let cause: HalfAppliedError | undefined;
     try {
       const bits = this.access.stateBits();
-      if (error === null && applier.apply(command!, args, db, reply, bits, FIRST_ATTEMPT) !== DONE) return false;
+      if (error === null && applier.apply(command!, args, db, reply, bits, attempt) !== DONE) return false;
       error ??= takeReplyError(reply);
     } catch (thrown) {
       if (!(thrown instanceof HalfAppliedError)) throw thrown;
@@ -59,6 +66,17 @@ export class JournalRecords {
     if (error === null) return true;
     const message = describeFailedRecord(executor, command, args, db, error);
     throw Object.assign(new BadRecordError(path, offset, message, advice(path, error)), { cause });
+  }
+
+  private applyPart(db: number, args: Args, path: string, offset: number): boolean {
+    const build = this.build ?? this.parts.add(args);
+    const restore = restoreOf(args);
+    this.build = null;
+    if (restore === null) return true;
+    if (build === null) throw new BadRecordError(path, offset, MISSING_PARTS, advice(path, MISSING_PARTS));
+    if (this.apply(db, restore, path, offset, waitingAttempt(false, null, build))) return true;
+    this.build = build;
+    return false;
   }
 }
 

@@ -117,7 +117,7 @@ export abstract class RdbInput extends RdbReader {
   abstract get bytesLeft(): number;
 
   /** The file offset of the next byte. */
-  get offset(): number {
+  override get offset(): number {
     return this.base + this.pos;
   }
 

@@ -1,9 +1,13 @@
 /** Hashes as a DataType. */
+
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
+import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import type { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import { HASH_ENCODING, Hashes } from '../../types/hashes/hash-value.ts';
-import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
+import type { CopyBuilder, DataType, StructureWriter, ValueSink } from '../data-type.ts';
 import { NO_EXPIRY, TYPE_HASH } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import type { Dialect } from '../rdb/dialects.ts';
@@ -43,10 +47,11 @@ export const HASH_TYPE: DataType = {
   },
   readInSteps: (rdbType, from, sink) =>
     LARGE_FORMS.includes(rdbType)
-      ? readHashFields(sink.ks, rdbType, from, sink.reserve, () => sink.keep(sink.ks.values.hashes))
+      ? readHashFields(sink.ks, rdbType, from, sink.keepsForm, sink.reserve, () => sink.keep(sink.ks.values.hashes))
       : null,
   skip: skipHash,
   copy: (encoding) => (encoding === COMPACT ? 'block' : fieldCopier),
+  clone: (from, { root, encoding }, sink) => (encoding === HASH_ENCODING.table ? cloneTable(from, root, sink) : null),
   digest: addHash,
   defragment: (ks, root, encoding, mover) => ks.values.hashes.defragment(root, encoding, mover),
 };
@@ -80,6 +85,18 @@ function skipHash(rdbType: number, from: RdbReader): void {
     from.skipStrings(2);
     if (rdbType === RDB_TYPE.hashOfValkey) from.millis();
   }
+}
+
+function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+  const { fields } = sink.ks.values.hashes;
+  sink.reserve(0);
+  sink.keep({ root: fields.table.create(), encoding: HASH_ENCODING.table });
+  const walk = new TableWalk(new LiveView(from.arena));
+  walk.start(root);
+  yield* new TableCopy(from.arena, sink.ks.arena, fields.table, sink.root).steps(walk, (entry) => {
+    sink.reserve(from.values.hashes.fields.entryBytes(entry));
+    return fields.copyEntry(from.arena, entry);
+  });
 }
 
 function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuilder {

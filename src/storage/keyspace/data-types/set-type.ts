@@ -1,8 +1,11 @@
 /** Sets as a DataType. */
 
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { copyBlock, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
+import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { reused } from '../../../env/module-state.ts';
 import { SET_ENCODING, SetCursor, Sets } from '../../types/sets/set-value.ts';
-import type { CopyBuilder, DataType } from '../data-type.ts';
+import type { CopyBuilder, DataType, ValueSink } from '../data-type.ts';
 import { TYPE_SET } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { readRdbSet, readSetMembers } from '../rdb/rdb-list-set-reader.ts';
@@ -29,10 +32,23 @@ export const SET_TYPE: DataType = {
     rdbType === RDB_TYPE.set ? readSetMembers(sink.ks, from, sink.reserve, () => sink.keep(sink.ks.values.sets)) : null,
   skip: (rdbType, from) => from.skipStrings(rdbType === RDB_TYPE.set ? from.length() : 1),
   copy: (encoding) => (encoding === SET_ENCODING.table ? memberCopier : 'block'),
+  clone: (from, { root, encoding }, sink) => (encoding === SET_ENCODING.table ? cloneTable(from, root, sink) : null),
   digest: addSet,
   defragment: (ks, root, encoding, mover) =>
     encoding === SET_ENCODING.table && mover.moveTable(ks.values.sets.table, root, mover.move),
 };
+
+function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+  const { arena, values } = sink.ks;
+  sink.reserve(0);
+  sink.keep({ root: values.sets.table.create(), encoding: SET_ENCODING.table });
+  const walk = new TableWalk(new LiveView(from.arena));
+  walk.start(root);
+  yield* new TableCopy(from.arena, arena, values.sets.table, sink.root).steps(walk, (entry) => {
+    sink.reserve(from.arena.blockBytes(entry));
+    return copyBlock(from.arena, entry, arena);
+  });
+}
 
 function memberCopier({ values: { sets } }: Keyspace): CopyBuilder {
   return (from, copy) => {

@@ -1,11 +1,13 @@
 /** Sorted sets as a DataType. */
 
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { copyBlock, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 import { formatG17 } from '../../../resp/numbers.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import { ADD_FLAG, SortedSets } from '../../types/sorted-sets/sorted-set-value.ts';
-import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
+import type { CopyBuilder, DataType, StructureWriter, ValueSink } from '../data-type.ts';
 import { KEY_BYTES_MASK, TYPE_SORTED_SET } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import {
@@ -43,6 +45,7 @@ export const SORTED_SET_TYPE: DataType = {
     }
   },
   copy: (encoding) => (encoding === COMPACT ? 'block' : memberCopier),
+  clone: (from, { root, encoding }, sink) => (encoding === COMPACT ? null : cloneIndex(from, root, sink)),
   digest: addSortedSet,
   defragment: (ks, root, encoding, mover) => encoding !== COMPACT && ks.values.sortedSets.index.defragment(root, mover),
 };
@@ -86,6 +89,23 @@ class SortedSetWriter implements StructureWriter {
     }
     return true;
   }
+}
+
+function* cloneIndex(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+  const { arena, values } = sink.ks;
+  const { index } = values.sortedSets;
+  sink.reserve(0);
+  values.sortedSets.create(Number.POSITIVE_INFINITY, 0);
+  sink.keep(values.sortedSets);
+  const tree = index.treeOf(sink.root);
+  const walk = new TreeWalk(new LiveView(from.arena));
+  walk.start(from.values.sortedSets.index.treeOf(root));
+  yield* new TableCopy(from.arena, arena, index.table, index.tableOf(sink.root)).steps(walk, (entry) => {
+    sink.reserve(from.arena.blockBytes(entry));
+    const copy = copyBlock(from.arena, entry, arena);
+    index.tree.append(tree, index.scoreOf(copy), copy);
+    return copy;
+  });
 }
 
 function memberCopier({ values: { sortedSets } }: Keyspace): CopyBuilder {

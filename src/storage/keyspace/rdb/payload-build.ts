@@ -1,14 +1,18 @@
 /**
- * Deserializes a long DUMP payload incrementally, before RESTORE runs. The value does not belong to a key yet, so other
- * commands may run between the steps.
+ * Deserializes a long DUMP payload, or the parts of a value, incrementally before the command that stores the value
+ * runs. The value does not belong to a key yet, so other commands may run between the steps.
  */
+
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { ValueSink } from '../data-type.ts';
+import { dataTypeOf } from '../data-type-table.ts';
+import { TYPE_STRING } from '../entry.ts';
 import { NO_KEY } from '../key-accounts.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { hasNoChecksum, PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
+import { type Parts, PartsReader, partsOfKey, partsOfString, partsOfStructure } from './value-parts.ts';
 
 /** Payloads shorter than this are deserialized in one step. */
 export const LONG_PAYLOAD_BYTES = 64 * 1024;
@@ -39,25 +43,55 @@ export class PayloadBuild {
   isChecksumValid = false;
   private outcome: number = READ.ok;
   private isTaken = false;
-  private readonly steps: Generator<void, void>;
+  /** Returns one of READ. */
+  private steps: Generator<void, number>;
 
-  /** `payload` must not change. Without a source it must have passed `hasPayloadForm`. */
-  constructor(ks: Keyspace, payload: Buffer, onPart: OnPart, source: ValueSource | null = null) {
+  /** A buffer must not change. Without a source it must have passed `hasPayloadForm`. */
+  constructor(ks: Keyspace, payload: Buffer | Parts, onPart: OnPart = () => {}, source: ValueSource | null = null) {
     this.ks = ks;
     this.source = source;
-    this.reader = new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
     this.value = new RdbValueReader(ks);
-    this.steps = source === null ? this.run(payload, onPart) : this.runSource(source, payload.length, onPart);
+    if (Buffer.isBuffer(payload)) {
+      this.reader = new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
+      this.steps = source === null ? this.run(payload, onPart) : this.runSource(source, payload.length, onPart);
+    } else {
+      this.reader = new PartsReader(payload);
+      this.isChecksumValid = this.value.keepsForm = true;
+      this.steps = this.runParts();
+    }
+  }
+
+  /**
+   * Starts to copy the value of entry `h` of `from` into `to`. Each step also requires the latch of `from`, and the value
+   * must neither change nor move between steps.
+   */
+  static copying(from: Keyspace, h: number, to: Keyspace): PayloadBuild {
+    const type = from.typeOf(h);
+    const build = new PayloadBuild(to, partsOfKey(from, h));
+    if (type === TYPE_STRING) return build;
+    const clone = dataTypeOf(type).clone?.(
+      from,
+      { root: from.structure(h), encoding: from.encodingOf(h) },
+      build.value,
+    );
+    if (clone) build.steps = build.value.buildInSteps(type, clone);
+    return build;
+  }
+
+  get isFromParts(): boolean {
+    return this.reader instanceof PartsReader;
   }
 
   /** Performs the next step. Like the other methods, it requires the latch. */
   step(): void {
     // Charge no key's account until `take`, because the memory rules may change between steps.
     this.ks.arena.account = NO_KEY;
-    this.isDone = this.steps.next().done === true;
+    const step = this.steps.next();
+    this.isDone = step.done === true;
+    if (step.done) this.outcome = step.value;
   }
 
-  private *run(payload: Buffer, onPart: OnPart): Generator<void, void> {
+  private *run(payload: Buffer, onPart: OnPart): Generator<void, number> {
     const crc = new Crc64();
     const end = payload.length - CHECKSUM_BYTES;
     for (let at = 0; at < end; at += CHECKED_BYTES_PER_STEP) {
@@ -67,17 +101,21 @@ export class PayloadBuild {
       yield;
     }
     this.isChecksumValid = crc.equals(payload, end) || hasNoChecksum(payload, payload.length);
-    if (!this.isChecksumValid) return;
+    if (!this.isChecksumValid) return READ.damaged;
     const type = payloadType(payload, 0, payload.length);
-    this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
+    return yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
   }
 
-  private *runSource(source: ValueSource, bytes: number, onPart: OnPart): Generator<void, void> {
+  private *runParts(): Generator<void, number> {
+    return yield* this.value.readInSteps(this.reader.byte(), this.reader, READ_BYTES_PER_STEP);
+  }
+
+  private *runSource(source: ValueSource, bytes: number, onPart: OnPart): Generator<void, number> {
     for (let at = 0; at < bytes; at += CHECKED_BYTES_PER_STEP) {
       onPart(at, Math.min(at + CHECKED_BYTES_PER_STEP, bytes));
       yield;
     }
-    this.outcome = yield* this.value.buildInSteps(source.type, source.build(this.value));
+    return yield* this.value.buildInSteps(source.type, source.build(this.value));
   }
 
   /** True if a value has been allocated and not taken, so that it would leak without `drop`. */
@@ -85,12 +123,22 @@ export class PayloadBuild {
     return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
   }
 
+  /** Serializes the finished value again. */
+  parts(): Parts {
+    const { ks, value, reader } = this;
+    if (value.type !== TYPE_STRING) return partsOfStructure(ks, value.type, value);
+    return partsOfString(reader.sBuf.subarray(reader.sStart, reader.sEnd));
+  }
+
   /**
-   * Transfers ownership of the value to the caller and charges it to the arena's current account. Returns one of READ,
-   * like RdbValueReader.read.
+   * Performs any remaining steps, transfers ownership of the value to the caller, and charges the value to the arena's
+   * current account. Returns one of READ, like RdbValueReader.read.
    */
   take(): number {
     const { accounts, arena, values } = this.ks;
+    const { account } = arena;
+    while (!this.isDone) this.step();
+    arena.account = account;
     const { type, root, encoding } = this.value;
     if (root !== 0 && accounts.rules !== null)
       accounts.move(NO_KEY, arena.account, values.kind(type).memoryBytes(root, encoding, 0));

@@ -83,6 +83,7 @@ export function* readHashFields(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
+  keepsForm: boolean,
   reserve: (bytes: number) => void,
   onRootChanged: () => void,
 ): Generator<void> {
@@ -91,7 +92,7 @@ export function* readHashFields(
   const count = from.length();
   if (count === 0) throw new EmptyValueError();
   reserve(0);
-  hashes.create(count, 0, 0, 0);
+  hashes.create(keepsForm ? Number.POSITIVE_INFINITY : count, 0, 0, 0);
   for (let left = count; left > 0; left--) {
     try {
       readPairs(ks, from, 1, rdbType, earliest, reserve);

@@ -11,7 +11,6 @@ import { RdbValueWriter } from './rdb-value-writer.ts';
 
 /** The bytes of the version and the checksum. */
 export const PAYLOAD_TAIL_BYTES = 10;
-const ELEMENTS_PER_STEP = 1024;
 
 const crc = new Crc64();
 const out = new RdbWriter(newBuffer);
@@ -34,12 +33,27 @@ function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
  * next call. `packs` enables the compression of long strings.
  */
 export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
+  return payloadUpTo(Number.POSITIVE_INFINITY, ks, h, packs, dialect)!;
+}
+
+/** Like `payloadOf`, but stops and returns null once the payload is longer than `maxBytes`. */
+export function payloadUpTo(
+  maxBytes: number,
+  ks: Keyspace,
+  h: number,
+  packs: boolean,
+  dialect: Dialect = OWN_DIALECT,
+): RdbWriter | null {
   const writer = writerAt(ks, h, dialect);
   out.clear();
   out.packs = packs;
   const rdbType = writer.writeType();
   writer.begin();
-  while (writer.step(ELEMENTS_PER_STEP));
+  while (out.pos <= maxBytes && writer.step(1));
+  if (out.pos > maxBytes) {
+    out.clear();
+    return null;
+  }
   out.sealPayload(0, payloadVersionFor(rdbType));
   return out;
 }

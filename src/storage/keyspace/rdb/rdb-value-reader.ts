@@ -67,13 +67,13 @@ export class RdbValueReader implements ValueSink {
   *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
     this.root = 0;
     try {
-      let stepStart = from.pos;
-      let partStart = from.pos;
+      let stepStart = from.offset;
+      let partStart = from.offset;
       for (const _ of this.readParts(rdbType, from)) {
-        const hasRead = from.pos > partStart;
-        partStart = from.pos;
-        if (hasRead && from.pos - stepStart < stepBytes) continue;
-        stepStart = from.pos;
+        const hasRead = from.offset > partStart;
+        partStart = from.offset;
+        if (hasRead && from.offset - stepStart < stepBytes) continue;
+        stepStart = from.offset;
         yield;
       }
       return READ.ok;

@@ -4,6 +4,7 @@
  */
 
 import { newBuffer, newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
 
@@ -76,6 +77,16 @@ export class RdbReader {
    */
   need(bytes: number): void {
     if (this.pos + bytes > this.end) throw new DamagedRdbError('unexpected end');
+  }
+
+  /** The number of the next byte in the whole input. Unlike `pos`, it does not fall when `buf` is refilled. */
+  get offset(): number {
+    return this.pos;
+  }
+
+  /** Checks that a long string of `bytes` bytes can follow, before memory is allocated for it. */
+  protected checkLength(bytes: number): void {
+    this.needPlain(bytes);
   }
 
   byte(): number {
@@ -206,7 +217,7 @@ export class RdbReader {
     const length = isPacked ? this.length() : form;
     if (length <= PART_BYTES) return isPacked ? this.packedString(stored, length) : this.plainString(length);
     if (isPacked) this.needPacked(stored, length);
-    else this.needPlain(length);
+    else this.checkLength(length);
     const to = bufferFor(length);
     yield* isPacked ? this.expandInParts(stored, to) : this.copyInParts(to);
     this.sBuf = to;
@@ -215,8 +226,11 @@ export class RdbReader {
   }
 
   private *copyInParts(to: Buffer): Generator<void> {
-    for (let at = 0; at < to.length; at += PART_BYTES) {
-      this.pos += this.buf.copy(to, at, this.pos, this.pos + PART_BYTES);
+    for (let at = 0; at < to.length; ) {
+      this.need(1);
+      const copied = this.buf.copy(to, at, this.pos, Math.min(this.pos + PART_BYTES, this.end));
+      this.pos += copied;
+      at += copied;
       yield;
     }
   }
@@ -240,7 +254,7 @@ export class RdbReader {
     this.string();
     const length = this.sEnd - this.sStart;
     if (this.held.length < length) this.held = newPooledBuffer(Math.max(length, 256));
-    this.sBuf.copy(this.held, 0, this.sStart, this.sEnd);
+    copyInto(this.held, 0, this.sBuf, this.sStart, length);
     this.sBuf = this.held;
     this.sStart = 0;
     this.sEnd = length;

@@ -19,6 +19,7 @@ import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import { copyBlock } from '../../../../native-free-shm/tables/table-copy.ts';
 
 const TWO_32 = 4294967296;
 const WORD_META = 1;
@@ -312,6 +313,16 @@ export class HashFields {
     if (entry !== old && (i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.moved(heap, i32[w + WORD_POSITION], entry);
     if ((i32[w + WORD_META] & LARGE) !== 0) mover.moveAt(entry, largeWord(i32, w) - w);
     return entry;
+  }
+
+  /** Copies the blocks of an entry without an expiry time from arena `from`. The copy is in no table. */
+  copyEntry(from: Arena, entry: number): number {
+    const copy = copyBlock(from, entry, this.arena);
+    const i32 = this.arena.i32[copy >>> SEGMENT_SHIFT];
+    const w = (copy & OFFSET_MASK) << 2;
+    if ((i32[w + WORD_META] & LARGE) !== 0)
+      i32[largeWord(i32, w)] = copyBlock(from, i32[largeWord(i32, w)], this.arena);
+    return copy;
   }
 
   /** Frees the blocks of an entry that is no longer in the table. */

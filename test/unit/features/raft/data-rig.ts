@@ -2,8 +2,10 @@
  * Runs the data side of a Raft node in one thread, with real commands and journals, the cutting of journal records into
  * log entries, and the application of log entries.
  */
+
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext } from '../../../../src/engine/api/command-context.ts';
+import { DONE } from '../../../../src/engine/api/session/verdict.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { EntryApplier } from '../../../../src/features/raft/data/entry-applier.ts';
@@ -63,7 +65,11 @@ export class DataRig {
   }
 
   apply(entry: Buffer | null, shards = ALL): boolean {
-    return this.applier.apply(entry!, shards, this.rig.nowMs);
+    const { applier } = this;
+    if (applier.prepare(entry!, shards, false, () => true) !== DONE) return false;
+    if (!applier.apply(entry!, shards, this.rig.nowMs)) return false;
+    applier.endEntry(this.worker.server.cleanup);
+    return true;
   }
 
   private replayExecutor(): Executor {

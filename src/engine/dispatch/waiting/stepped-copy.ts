@@ -1,0 +1,268 @@
+/**
+ * Runs a RENAME or COPY that takes a large value to another shard, in short steps under the latches of both shards.
+ *
+ *   lock the source key ─► build a copy without a key ─► journal the copy in parts ─► unlock, and run the handler
+ *
+ * Only the last step changes a key, so the command is atomic, and can be cancelled until then. The destination needs no
+ * lock, because only the handler looks at it.
+ *
+ * Invariant 1: each step first verifies the source, because the key lock stops only clients. Expiry and eviction remove
+ *              the key or lower its element count, a load or a new role renews the state generation, and
+ *              defragmentation skips the shard. If the source has changed, the copy starts over.
+ */
+import { latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import { dataTypeOf } from '../../../storage/keyspace/data-type-table.ts';
+import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
+import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import type { InterestTable } from '../../../storage/shard/interest-table.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { GENERATION_BITS, OPEN_PARTS, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import type { SteppedCopy } from '../../api/command-steps.ts';
+import { ERR } from '../../api/errors.ts';
+import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
+import { type Attempt, waitingAttempt } from '../attempt.ts';
+import type { Executor } from '../executor.ts';
+import { JournalledParts } from './journalled-parts.ts';
+import { SLICE_MS } from './stepped-commands.ts';
+
+const SOURCE = 1;
+const DESTINATION = 2;
+/** A value that uses less memory is copied in one step, which takes a few milliseconds at most. */
+const MIN_STEPPED_BYTES = 256 * 1024;
+/** A copy that uses less memory is journalled by the handler as one record, which Redis can also read. */
+const MIN_PARTS_BYTES = 2 ** 20;
+const SIZE_SAMPLES = 8192;
+/** After this many restarts the handler does the remaining work in one step, so that the command always finishes. */
+const MAX_RESTARTS = 3;
+/** The result of a step after which the next step can follow at once. */
+const MORE = -1;
+
+export interface SteppedCopyDeps {
+  executor: Executor;
+  access: ShardAccess;
+  interests: readonly InterestTable[];
+  journals: readonly Journal[];
+  reply: ReplyWriter;
+  uptimeMs: () => number;
+}
+
+/** A routed command with CommandSpec.copiesValue whose keys are in different shards. */
+export interface CopyCall {
+  readonly command: Command;
+  readonly args: Args;
+  readonly db: number;
+  readonly noTouch: boolean;
+}
+
+function findKey(ctx: CommandContext, db: number, { buf, starts, ends }: Args, arg: number): number {
+  return ctx.spaces[ctx.shardOfArg[arg]].find(db, ctx.hashes[arg], buf, starts[arg], ends[arg]);
+}
+
+/** Returns the destination's database. For an invalid number, which the handler rejects, returns the source's. */
+function destinationDb(ctx: CommandContext, { command, args, db }: CopyCall): number {
+  const other = command.spec.otherDatabase?.number(args) ?? -1;
+  return other >= 0 && other < ctx.ks.databases ? other : db;
+}
+
+/** Returns true if the call would copy a large value that a key lock can protect. Its latches must be held. */
+export function needsSteps(ctx: CommandContext, call: CopyCall): boolean {
+  const { command, args, db } = call;
+  const ks = ctx.spaces[ctx.shardOfArg[SOURCE]];
+  const h = findKey(ctx, db, args, SOURCE);
+  if (h === 0) return false;
+  const isString = ks.typeOf(h) === TYPE_STRING;
+  if (!isString && dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block') return false;
+  if ((isString ? ks.valueBytes(h) : ks.memoryOf(h, SIZE_SAMPLES)) < MIN_STEPPED_BYTES) return false;
+  // Key locks stop neither the master of a writable replica, nor the server's own writes to a history.
+  if ((ctx.process![PROCESS.state] & STATE.replica) !== 0 && !ctx.isRecord) return false;
+  if (isHistoryKey(args.buf, args.starts[SOURCE], args.ends[SOURCE])) return false;
+  return command.spec.copiesValue!.replaces(args) || findKey(ctx, destinationDb(ctx, call), args, DESTINATION) === 0;
+}
+
+/** One command's copy. Call `advance` until it returns DONE or the command is cancelled, and then run `cleanUp`. */
+export class CopyRun {
+  private readonly deps: SteppedCopyDeps;
+  private readonly ctx: CommandContext;
+  private readonly call: CopyCall;
+  private readonly from: Keyspace;
+  private readonly to: Keyspace;
+  /** The handle of the source's key lock, or 0. */
+  private lock = 0;
+  /** The result of `describeSource` when `build` began. */
+  private source = '';
+  private build: PayloadBuild | null = null;
+  /** The memory of the copy, as long as `maxmemory` does not count it. */
+  private exemptBytes = 0;
+  private parts: JournalledParts | null = null;
+  private restarts = 0;
+
+  /** The call must own its arguments. */
+  constructor(deps: SteppedCopyDeps, call: CopyCall) {
+    const { ctx } = deps.executor;
+    this.deps = deps;
+    this.ctx = ctx;
+    this.call = call;
+    this.from = ctx.spaces[ctx.shardOfArg[SOURCE]];
+    this.to = ctx.spaces[ctx.shardOfArg[DESTINATION]];
+  }
+
+  /**
+   * Runs steps for one time slice. The call must have been routed again. Returns DONE with the reply written, BUSY (this
+   * thread will be woken), or GATE: call again in the next event loop iteration.
+   */
+  advance(gateBits: number, first: Attempt): ExecutionResult {
+    const { executor, journals, uptimeMs } = this.deps;
+    const endMs = uptimeMs() + SLICE_MS;
+    const later = waitingAttempt(false);
+    let outcome: ExecutionResult | typeof MORE = MORE;
+    for (let attempt = first; outcome === MORE && !this.parts?.isBehind; attempt = later) {
+      outcome = executor.acquire(true, gateBits, attempt);
+      if (outcome === DONE) outcome = this.step();
+      if (uptimeMs() >= endMs) break;
+    }
+    if (outcome !== MORE) return outcome;
+    if (first.priority) executor.latching.leavePriority();
+    if (this.parts !== null) journals[this.to.shard].drain();
+    if (this.parts?.isBehind) executor.awaitJournal();
+    // Check again after registering, because the journal may have caught up in between.
+    return this.parts?.isBehind ? BUSY : GATE;
+  }
+
+  /** Runs one step under the latches, and releases them. */
+  private step(): ExecutionResult | typeof MORE {
+    const { executor, reply } = this.deps;
+    const { command, args, db, noTouch } = this.call;
+    let outcome: ExecutionResult | typeof MORE;
+    try {
+      // Release the own key lock during each step, so that `beginExclusive` sees only the locks of other commands.
+      this.unlock();
+      outcome = executor.beginExclusive(command, args, reply, db, noTouch);
+      if (outcome === DONE && !this.plan()) return this.runHandler();
+      const error = outcome === DONE ? this.work() : null;
+      if (error !== null || (this.build !== null && !this.relock())) {
+        reply.error(error ?? ERR.OOM);
+        outcome = DONE;
+      } else if (outcome === DONE) outcome = MORE;
+    } catch (error) {
+      return executor.poison(error);
+    }
+    executor.latching.release();
+    return outcome;
+  }
+
+  /** Discards work that has become invalid, and starts the next phase. Returns false if only the handler remains. */
+  private plan(): boolean {
+    const { ctx, call } = this;
+    const h = findKey(ctx, call.db, call.args, SOURCE);
+    if (this.build !== null && this.source !== this.describeSource(h)) {
+      this.dropCopy();
+      this.restarts++;
+    }
+    if (this.build === null) {
+      if (this.restarts > MAX_RESTARTS || !needsSteps(ctx, call)) return false;
+      this.source = this.describeSource(h);
+      this.build = PayloadBuild.copying(this.from, h, this.to);
+    }
+    if (!this.build.isDone) return true;
+    if (this.parts?.isLost) {
+      this.parts = null;
+      this.restarts++;
+    }
+    if (!this.needsParts()) this.parts = null;
+    else this.parts ??= new JournalledParts(this.deps.journals[this.to.shard], this.build.parts());
+    return this.parts?.isComplete === false;
+  }
+
+  /** Returns a text that differs after each change that a locked key can undergo (invariant 1). */
+  private describeSource(h: number): string {
+    const { from } = this;
+    const isStructure = h !== 0 && from.typeOf(h) !== TYPE_STRING;
+    const count = isStructure ? from.values.kind(from.typeOf(h)).count(from.structure(h), from.encodingOf(h)) : 0;
+    return `${h} ${count} ${this.deps.access.stateBits() & GENERATION_BITS}`;
+  }
+
+  private needsParts(): boolean {
+    const { ctx, call } = this;
+    const { buf, starts, ends } = call.args;
+    if (!this.build!.hasValue || this.exemptBytes < MIN_PARTS_BYTES || this.restarts > MAX_RESTARTS) return false;
+    if (ctx.rules?.isNone(destinationDb(ctx, call), buf, starts[DESTINATION], ends[DESTINATION])) return false;
+    return this.deps.journals[this.to.shard].enabled && ctx.allowsParts;
+  }
+
+  /** Builds or journals the next piece of the copy. Returns the error with which the command fails, or null. */
+  private work(): string | null {
+    const { ctx, parts } = this;
+    if (parts !== null)
+      return ctx.placement?.refuseGrowth() ?? (parts.addNext(ctx, ctx.hashes[DESTINATION]) ? null : ERR.OOM);
+    const before = this.to.arena.liveBytes();
+    this.build!.step();
+    this.exempt(this.to.arena.liveBytes() - before);
+    return null;
+  }
+
+  /** Excludes `bytes` more from `maxmemory`, so that RENAME evicts no key for a value that exists twice only briefly. */
+  private exempt(bytes: number): void {
+    this.exemptBytes += bytes;
+    this.deps.access.snapshots[this.to.shard].countHeldByOthers(bytes);
+  }
+
+  /** Runs the command with the copy, if there is one, and releases the latches. */
+  private runHandler(): typeof DONE {
+    const { executor, reply } = this.deps;
+    const { build } = this;
+    const copy: SteppedCopy = { bytes: this.exemptBytes, parts: this.parts?.count ?? 0 };
+    this.exempt(-this.exemptBytes);
+    executor.runPrepared(this.call.command, this.call.args, reply, build, build === null ? undefined : copy);
+    this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
+    executor.latching.release();
+    return DONE;
+  }
+
+  /** Locks the source key. Returns false if there is no memory for the lock. */
+  private relock(): boolean {
+    const { buf, starts, ends } = this.call.args;
+    const interest = this.deps.interests[this.from.shard];
+    this.lock = interest.lock(buf.subarray(starts[SOURCE], ends[SOURCE]));
+    interest.header[SHARD.isCopySource] = Number(this.lock !== 0);
+    return this.lock !== 0;
+  }
+
+  private unlock(): void {
+    const interest = this.deps.interests[this.from.shard];
+    if (this.lock !== 0) interest.unlock(this.lock);
+    this.lock = interest.header[SHARD.isCopySource] = 0;
+  }
+
+  private dropCopy(): void {
+    if (this.build?.hasValue) this.build.drop();
+    this.exempt(-this.exemptBytes);
+    this.build = this.parts = null;
+  }
+
+  /** Frees a copy that no key has taken. Parts without an end record are left to the shard's maintenance. */
+  private closeDestination(hasEndRecord: boolean): void {
+    const header = this.ctx.headerWords[this.to.shard];
+    this.dropCopy();
+    if (header[SHARD.openParts] === OPEN_PARTS.writing)
+      header[SHARD.openParts] = hasEndRecord ? OPEN_PARTS.none : OPEN_PARTS.unowned;
+  }
+
+  /** Releases the key lock and the copy of a command that has ended before its handler. */
+  *cleanUp(): Generator<boolean, void> {
+    if (this.build === null) return;
+    const { latches } = this.deps.access;
+    while (!latchFor(latches[this.from.shard])) yield false;
+    this.unlock();
+    latches[this.from.shard].release();
+    while (!latchFor(latches[this.to.shard])) yield false;
+    this.closeDestination(false);
+    latches[this.to.shard].release();
+  }
+}
