@@ -21,7 +21,11 @@ const LONG_RUNS: NamedRuns = {
   ],
   'life-cycle': [
     'takes LIFE_CYCLE_MB (8,000) of all types through restarts, a full sync, a migration and Raft; needs 2.5 times that memory',
-    `LIFE_CYCLE_MB=\${LIFE_CYCLE_MB:-8000} ${vitest('e2e/life-cycle')}`,
+    `LIFE_CYCLE_MB=\${LIFE_CYCLE_MB:-8000} ${vitest('e2e/life-cycle/life-cycle')}`,
+  ],
+  'large-values': [
+    'moves and stores a value of LARGE_VALUE_MB (1,100) with every such command; needs 12 times that memory',
+    `LARGE_VALUE_MB=\${LARGE_VALUE_MB:-1100} ${vitest('e2e/life-cycle/large-values')}`,
   ],
   attacks: [
     'runs all hostile clients concurrently for ATTACK_SECONDS (600)',
