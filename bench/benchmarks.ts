@@ -24,6 +24,7 @@ const WRITING: NamedRuns = {
   ],
   counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
+  rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   footprint: [
     'startup cost and idle CPU of the server, and the cost of createServer()',
