@@ -2,6 +2,7 @@
  * Converts between bytes and latin1 strings. Short strings are converted in JavaScript, because a call into Node.js's
  * native code costs as much as converting a few dozen bytes.
  */
+import { runInThisContext } from 'node:vm';
 import { allocate, allocateText } from '../../lua/runtime/limits.ts';
 
 const SHORT_BYTES = 40;
@@ -26,11 +27,12 @@ type Read = (bytes: Buffer, start: number) => string;
 
 /**
  * A generated decoder for each length up to SHORT_BYTES. Passing all characters to String.fromCharCode as arguments
- * creates the string in one step.
+ * creates the string in one step. Like scripts, the decoders are compiled with `node:vm`, because `new Function` throws
+ * under --disallow-code-generation-from-strings.
  */
 const SHORT: readonly Read[] = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => {
   const codes = Array.from({ length }, (_, i) => `bytes[start+${i}]`);
-  return new Function('bytes', 'start', `return String.fromCharCode(${codes.join()})`) as Read;
+  return runInThisContext(`(bytes, start) => String.fromCharCode(${codes.join()})`) as Read;
 });
 
 /**

@@ -82,3 +82,21 @@ test('an embedded server can turn its journal on, and holds the lock then', asyn
   await (await RespClient.connect(server.port)).must('CONFIG', 'SET', 'appendonly', 'yes');
   await expect(createServer({ dir })).rejects.toThrow('in use by another server');
 });
+
+test.each([false, true])('commands and scripts run if eval is disallowed, with ownThread: %s', async (ownThread) => {
+  const code = `createServer({ dir, ownThread: ${ownThread} }).then(async (server) => {
+    const { db } = server;
+    db.call('FT.CREATE', 'index', 'ON', 'JSON', 'SCHEMA', '$[0]', 'AS', 'word', 'TEXT');
+    db.call('JSON.SET', 'document', '$', '["running"]');
+    db.call('VADD', 'vectors', 'VALUES', 2, 1, 0, 'east');
+    console.log(
+      db.call('JSON.GET', 'document', '$[?(@ =~ "^r")]'),
+      db.call('FT.SEARCH', 'index', 'runs').total_results,
+      db.call('VSIM', 'vectors', 'VALUES', 2, 1, 1)[0],
+      db.eval('return loadstring("return ARGV[1]")()', [], ['script']),
+    );
+    await server.close();
+  });`;
+  const lines = await linesOf(code, [process.execPath, '--disallow-code-generation-from-strings']);
+  expect(lines).toEqual(['["running"] 1 east script']);
+});
