@@ -12,6 +12,7 @@
  *   client         joiner: client, with the token. Then RESP, as on a TCP port
  */
 import net from 'node:net';
+import { performance } from 'node:perf_hooks';
 import { threadId } from 'node:worker_threads';
 import type { SizeLimits } from '../db/request-size.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
@@ -27,7 +28,7 @@ export const GOAWAY = Buffer.from('>1\r\n+leaving\r\n');
 
 /**
  * Uniquely identifies this thread. It includes the start time, because processes in different containers can have the
- * same PID.
+ * same PID. `performance` is imported, because jsdom and fake timers replace the global object of that name.
  */
 export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}`;
 

@@ -4,6 +4,7 @@
  * synchronous call.
  */
 import type { Duplex } from 'node:stream';
+import { runInThisContext } from 'node:vm';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { fromByteString } from '../../config/settings-words.ts';
@@ -19,6 +20,8 @@ import { explicitSettings } from './shared-settings.ts';
 /** A server opened on this thread, with its reference count (`users`). */
 interface Opened {
   readonly options: ServerOptions;
+  /** The global object of the first caller. */
+  readonly realm: object;
   /** The settings that callers on this thread have set explicitly. */
   readonly settings: Map<string, SettingValue>;
   /** The ownership lock, or null if this thread joined another owner. */
@@ -30,10 +33,18 @@ interface Opened {
 }
 
 /**
- * The key of the global registry of open directories. It is global because bundlers such as that of Next.js load
- * several copies of this module on one thread, which must share the registry.
+ * Returns a registry of open directories. The registries are global because bundlers such as that of Next.js load
+ * several copies of this module on one thread.
+ *
+ * A thread can have several realms, each with its own global object: Jest creates one for each test file. An owner that
+ * runs on this thread is registered for the whole thread, because no realm of the thread could join that owner. Other
+ * servers are registered for their realm, so that each realm gets results with its own prototypes.
  */
-const OPENED = Symbol.for(`skein-server ${SKEIN_VERSION} directories`);
+function registryOf(scope: 'thread' | 'realm'): Map<string, Opened> {
+  const holder = scope === 'thread' ? runInThisContext('globalThis') : globalThis;
+  // Use the holder's Map, because an object of this realm would keep the realm alive.
+  return (holder[Symbol.for(`skein-server ${SKEIN_VERSION} directories of the ${scope}`)] ??= new holder.Map());
+}
 
 /**
  * Returns the journal location for these settings. Returns null without an AOF or for a replica, because a next owner
@@ -55,20 +66,21 @@ export async function openDirectory(
   options: ServerOptions,
   startOwner: () => Promise<SkeinServer>,
 ): Promise<SkeinServer> {
-  const all = ((globalThis as { [OPENED]?: Map<string, Opened> })[OPENED] ??= new Map());
   const key = `${fileIdentity(location.dir)}/${location.name}`;
-  while (all.get(key)?.users === 0) await all.get(key)!.ended;
+  const find = (): Opened | undefined => registryOf('realm').get(key) ?? registryOf('thread').get(key);
+  while (find()?.users === 0) await find()!.ended;
   const settings = explicitSettings(loaded);
-  let opened = all.get(key);
+  let opened = find();
   if (opened === undefined) {
     const lock = lockOwnership(location);
     const server = lock === null ? joinOwner(location, settings, options) : startOwner();
+    const all = registryOf(lock !== null && options.ownThread !== true ? 'thread' : 'realm');
     const release = (): void => {
       if (all.get(key)?.server === server) all.delete(key);
       lock?.release();
     };
     const ended = server.then(({ closed }) => closed).then(release, release);
-    all.set(key, (opened = { options, settings: new Map(settings), lock, server, ended, users: 0 }));
+    all.set(key, (opened = { options, realm: globalThis, settings: new Map(settings), lock, server, ended, users: 0 }));
   } else checkLaterOpener(location, opened, options);
   opened.users++;
   let server: OpenServer | undefined;
@@ -93,6 +105,8 @@ function checkLaterOpener({ dir }: JournalLocation, first: Opened, options: Serv
   if (first.lock?.isLost() === true) throw refusal('its files were removed, but this thread still has it open');
   if (options.clock === 'fake-timers' && first.options.clock !== 'fake-timers')
     throw refusal("this thread has it open without the option clock: 'fake-timers'");
+  if (options.clock === 'fake-timers' && first.realm !== globalThis)
+    throw refusal('its server follows the fake timers of another realm, such as another test file');
   if (options.ownThread === true && first.options.ownThread !== true)
     warnOfOption(`${dir}: this thread has it open without ownThread, and the server stays in this thread`);
   if (options.port !== false && !options.port && first.options.port === false)

@@ -157,6 +157,35 @@ test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async 
   expect(output).toContain('6 passed');
 });
 
+test.each([
+  ['node', false, 'toEqual'],
+  ['jsdom', false, 'toEqual'],
+  ['node', true, 'toStrictEqual'],
+])('a Jest file (%s) opens the directory of globalSetup (ownThread: %s)', async (name, ownThread, matcher) => {
+  const dir = mkdtempSync(join(root, 'data-'));
+  const open = (more = {}) => `await require('skein-server').createServer(${JSON.stringify({ dir, ...more })})`;
+  const files = {
+    setup: `module.exports = async () => (globalThis.skein = ${open({ ownThread })}).db.hset('h', { a: '1' });`,
+    teardown: 'module.exports = () => globalThis.skein.close();',
+    opener: `test.each([1, 2])('shares the data', async (round) => {
+      const server = ${open()};
+      expect(server.db.transaction((db) => db.incr('round'))).toBe(round);
+      await server.db.async.hset('h', { b: '2' });
+      expect(server.db.hgetall('h')).${matcher}({ a: '1', b: '2' });
+      await server.close();
+    }, 120_000);`,
+  };
+  for (const [file, code] of Object.entries(files)) writeFileSync(join(home, `realm-${file}.cjs`), code);
+  const { failed, output } = await runJest([], {
+    testEnvironment: join(OWN_MODULES, `jest-environment-${name}`),
+    testRegex: 'realm-opener\\.cjs$',
+    globalSetup: './realm-setup.cjs',
+    globalTeardown: './realm-teardown.cjs',
+  });
+  expect(failed, output).toBe(false);
+  expect(output).toContain('2 passed');
+});
+
 describeWith([BUN], 'Bun', () => {
   test('runs servers, and refuses share()', async () => {
     expect(await run(BUN, ['main.mjs'])).toEqual(prints('works SKEIN_UNSUPPORTED_RUNTIME'));
