@@ -10,7 +10,7 @@ import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts
 import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
 import { baseFunctions } from '../../lua/library/base-library.ts';
 import { resetJsonSettings } from '../../lua/library/json/json-library.ts';
-import { seedRandom } from '../../lua/library/math-library.ts';
+import { beginRandom, endRandom, type RandomSequence } from '../../lua/library/math-random.ts';
 import { codeLength, releaseCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
@@ -78,8 +78,8 @@ export interface EngineDeps {
   /** Redis's version, for redis.REDIS_VERSION. */
   version: string;
   uptimeMs: () => number;
-  /** If set, each script gets the same random numbers, as before Redis 7. */
-  hasFixedRandom?: true;
+  /** The sequence of math.random. If it is omitted, each script gets the same numbers, as before Redis 7. */
+  randomSequence?: RandomSequence;
 }
 
 interface CompiledLibrary {
@@ -184,6 +184,7 @@ export class CompiledEngine implements ScriptEngine {
     this.isRunning = false;
     this.deadlineMs = Number.POSITIVE_INFINITY;
     this.redis.releaseBuffers();
+    endRandom(false);
     resetLimits();
   }
 
@@ -198,7 +199,7 @@ export class CompiledEngine implements ScriptEngine {
     this.shortage = null;
     resetLimits(this.mayContinue);
     resetJsonSettings();
-    if (this.deps.hasFixedRandom === true) seedRandom(0);
+    beginRandom(this.deps.randomSequence ?? null);
   }
 
   /** True if `mayContinue` has terminated the script, for example because `ScriptHost.runsOn` returned false. */
@@ -232,6 +233,8 @@ export class CompiledEngine implements ScriptEngine {
       return OUTCOME.failed;
     }
     if (thrown === SCRIPT_ENDED) {
+      // The script is restarted or has been killed, so its random numbers have had no effect.
+      endRandom(true);
       this.failure.line = this.redis.endLine;
       return this.hasEnded ? OUTCOME.stopped : OUTCOME.ended;
     }

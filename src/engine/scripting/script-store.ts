@@ -3,7 +3,7 @@
  * libraries, definitions, and the script that each thread is running.
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
- *                     | bytes of definitions | – … |
+ *                     | bytes of definitions | – … | Uint64: state of math.random | – … |
  *                     per thread, a cache line:  | kind | wrote, or killed | version of the description | number of scripts begun | bytes of the description | – |
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
@@ -33,6 +33,8 @@ const LIBRARY_BYTES = 5;
 /** 1 once the first library has been stored. */
 const IS_LOG_USED = 6;
 const DEFINITION_BYTES = 7;
+/** On a cache line of its own, because every batch reads the words above. */
+const RANDOM = 32;
 const RUNNING = 64;
 const RUNNING_WORDS = 16;
 const CONTROL_WORDS = RUNNING + MAX_THREADS * RUNNING_WORDS;
@@ -101,6 +103,8 @@ function bodyOf(definition: Definition): Buffer {
  */
 export class ScriptStore {
   readonly scripts: ScriptSources;
+  /** The state of math.random (src/lua/library/math-random.ts). */
+  readonly randomSequence: BigUint64Array;
   /** Code of libraries by name. */
   readonly libraries = new Map<string, Buffer>();
   /** Incremented with each added or removed library. */
@@ -126,6 +130,7 @@ export class ScriptStore {
   constructor(memory: ScriptStoreMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.doubles = new Float64Array(memory.control, 0, CONTROL_WORDS / 2);
+    this.randomSequence = new BigUint64Array(memory.control, RANDOM * 4, 1);
     this.texts = bufferOf(memory.control, TEXTS);
     this.scripts = new ScriptSources(memory.sources);
     this.log = new SharedRecordLog(this.words, memory.log, {

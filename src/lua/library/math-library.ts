@@ -5,8 +5,6 @@ import { power } from '../runtime/operators.ts';
 import { LuaTable } from '../runtime/table.ts';
 import { random, randomseed } from './math-random.ts';
 
-export { seedRandom } from './math-random.ts';
-
 const RADIANS_PER_DEGREE = Math.PI / 180;
 
 function unary(name: string, compute: (x: number) => number): LuaFunction {

@@ -157,7 +157,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     const store = new ScriptStore(start.scripts);
     this.scripting = new ScriptRuntime(
       store,
-      () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts }),
+      () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts, randomSequence: store.randomSequence }),
       (text) => control.logAt('warning', text),
     );
     this.pushes = this.makePushHub();

@@ -58,7 +58,7 @@ export class RecordedScripts implements ScriptHost {
   constructor({ server, executor, engineParts, calls, nowMs }: RecordedScriptsDeps) {
     const runtime = new ScriptRuntime(
       server.scripting.store,
-      () => new CompiledEngine({ ...engineParts, hasFixedRandom: true, host: this }),
+      () => new CompiledEngine({ ...engineParts, host: this }),
       (text) => server.control.logAt('warning', text),
     );
     const own = { ...server, scripting: runtime };
