@@ -5,7 +5,8 @@
  *   beginCall ──► total_commands_processed, CLIENT LIST, MONITOR
  *   endCall   ──► INFO commandstats and errorstats; through CommandTiming: SLOWLOG, COMMANDLOG, LATENCY, HOTKEYS
  *
- * A command that is parked after `beginCall` ends with `endParkedCall`. Pipeline batches use BatchedCalls.
+ * A command that is parked after `beginCall` ends with `endParkedCall`. Pipeline batches use BatchedCalls, and the
+ * commands of scripts use ScriptCalls.
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -16,14 +17,17 @@ import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { EventLog } from '../pubsub/event-log.ts';
 import { appendMonitorLine } from '../pubsub/monitor-lines.ts';
-import type { CommandStats } from '../stats/command-stats.ts';
+import { COMMAND_CAPACITY, type CommandStats } from '../stats/command-stats.ts';
+import { errorCodeOf } from '../stats/error-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import type { DeferredReports } from './atomic/deferred-reports.ts';
 import { CALLER, type Caller, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
 
 // V8 compiles a module-local constant to an immediate operand, but not an imported value.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const LARGE_BYTES = LARGE_CALL_BYTES;
 const CLIENT = CALLER.client;
+const SCRIPT = CALLER.script;
 const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
 const MINUS = 45;
 /** Returned by `beginCall` instead of a start time when the call is not timed. */
@@ -32,6 +36,7 @@ const UNTIMED = 0;
 /** Records one worker's command statistics. In all methods, `start` is the offset of the command's reply in `reply`. */
 export class CallStatistics {
   readonly timing: CommandTiming;
+  readonly reports: DeferredReports;
   private readonly server: ServerContext;
   private readonly commandStats: CommandStats;
   private readonly counters: Float64Array;
@@ -39,7 +44,8 @@ export class CallStatistics {
   private readonly countdown: Int32Array;
 
   /** `counters` are this thread's counters. */
-  constructor(server: ServerContext, timing: CommandTiming, counters: Float64Array) {
+  constructor(server: ServerContext, timing: CommandTiming, counters: Float64Array, reports: DeferredReports) {
+    this.reports = reports;
     this.server = server;
     this.timing = timing;
     this.commandStats = server.commandStats;
@@ -74,6 +80,12 @@ export class CallStatistics {
     if (caller === CLIENT) session.lastCommand = command.id;
     // As in Redis, MONITOR shows EXEC after its commands.
     if (this.eventLog.anyMonitor && !command.runsTransaction) this.feedMonitors(session, command, args, caller);
+    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
+  }
+
+  /** Like `beginCall` for a command of a script, but leaves the counting to ScriptCalls. */
+  beginScriptCall(session: Session, command: CommandInfo, args: Args): number {
+    if (this.eventLog.anyMonitor) this.feedMonitors(session, command, args, SCRIPT);
     return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
   }
 
@@ -170,14 +182,72 @@ export class CallStatistics {
   private feedMonitors(session: Session, command: CommandInfo, args: Args, caller: Caller): void {
     if (((command.flagBits & HIDDEN_FROM_MONITOR) !== 0 && !command.isScript) || this.server.loading) return;
     const address = session.isUnixSocket ? `unix:${session.addr.replace(/:0$/, '')}` : session.addr;
-    const origin = caller === CALLER.script ? 'lua' : address;
-    const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
-    appendMonitorLine(this.eventLog, this.server.clockMicros(), session.db, origin, args, isSecret);
+    const origin = caller === SCRIPT ? 'lua' : address;
+    const micros = this.server.clockMicros();
+    const { db } = session;
+    this.reports.addWithArgs(args, (shown) =>
+      appendMonitorLine(this.eventLog, micros, db, origin, shown, (arg) => isSecretArgument(command, shown, arg)),
+    );
   }
 }
 
 function isErrorReply(reply: ReplyWriter, start: number): boolean {
   return reply.pos > start && reply.buf[start] === MINUS;
+}
+
+/**
+ * `endCall` for the commands of scripts. The calls are counted when the script ends, so a script that is
+ * restarted counts only its last run. The durations of all runs count, because the server has spent that time.
+ */
+export class ScriptCalls {
+  private readonly calls: CallStatistics;
+  private readonly server: ServerContext;
+  /** The successful calls of the running script, by command id. */
+  private readonly counts = new Float64Array(COMMAND_CAPACITY);
+  /** The ids whose count is not 0, in the first `idCount` elements. */
+  private readonly ids = new Int32Array(COMMAND_CAPACITY);
+  private idCount = 0;
+  private total = 0;
+
+  constructor(calls: CallStatistics, server: ServerContext) {
+    this.calls = calls;
+    this.server = server;
+  }
+
+  /** `began` is the result of `CallStatistics.beginScriptCall`. */
+  endCall(session: Session, command: CommandInfo, args: Args, reply: ReplyWriter, start: number, began: number): void {
+    this.total++;
+    if (began !== UNTIMED) this.calls.timing.end(command, args, began, session, reply.pos - start, SCRIPT);
+    if (isErrorReply(reply, start)) this.countError(command, reply, start, 'failed');
+    else if (this.counts[command.id]++ === 0) this.ids[this.idCount++] = command.id;
+  }
+
+  /** Counts a call whose reply is an error. `command` is null for an unknown command. */
+  countError(command: CommandInfo | null, reply: ReplyWriter, start: number, outcome: 'failed' | 'rejected'): void {
+    const { errorStats, commandStats } = this.server;
+    const code = errorCodeOf(reply.buf, start + 1, reply.pos);
+    this.calls.reports.add(code.length, () => {
+      errorStats.countCode(code);
+      if (command === null) return;
+      if (outcome === 'failed') commandStats.called(command.id, true);
+      else commandStats.rejected(command.id);
+    });
+  }
+
+  /** Counts and reports the calls of a run that `isKept`, and forgets the calls of any other run. */
+  endRun(session: Session, isKept: boolean): void {
+    const { counts, ids, server } = this;
+    for (let i = 0; i < this.idCount; i++) {
+      if (isKept) server.commandStats.called(ids[i], false, counts[ids[i]]);
+      counts[ids[i]] = 0;
+    }
+    if (isKept) {
+      server.ownCounters[COMMANDS_PROCESSED] += this.total;
+      session.newCommands += this.total;
+    }
+    this.idCount = this.total = 0;
+    this.calls.reports.end(isKept);
+  }
 }
 
 /** A call that was timed under the latches of a pipeline batch, and is recorded after their release. */

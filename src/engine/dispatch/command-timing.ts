@@ -37,6 +37,7 @@ import type { LatencyEvent, LatencyEvents } from '../stats/latency-events.ts';
 import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
+import type { DeferredReports } from './atomic/deferred-reports.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 
 /** The first calls of each command are all timed, so that every command that was called shows a duration. */
@@ -101,6 +102,7 @@ export class CommandTiming {
   /** A single Int32: the id of the running timed command plus one, or 0 if there is none. */
   private readonly running: Int32Array;
   private readonly samples: LoadSamples;
+  private readonly reports: DeferredReports;
   private settingsEpoch = -1;
   /** The last known value of CommandStats.resets. */
   private resets = 0;
@@ -125,9 +127,11 @@ export class CommandTiming {
     deps: TimingDeps,
     uptimeMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
+    reports: DeferredReports,
     running: Int32Array = new Int32Array(1),
   ) {
     this.ctx = ctx;
+    this.reports = reports;
     this.samples = new LoadSamples(deps);
     this.running = running;
     this.commands = commands;
@@ -227,8 +231,6 @@ export class CommandTiming {
 
   /** Records an untimed call that turned out to be large. Its duration is only an estimate, so averages exclude it. */
   endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
-    // The estimate would include the script's own work. The script as a whole is always timed.
-    if (caller === CALLER.script) return;
     const began = this.lastReadingMs;
     const ms = this.now() - began;
     // The estimate is not added to the segment's timed total, because an earlier command may have been the slow one.
@@ -302,8 +304,10 @@ export class CommandTiming {
 
   private addToSlowLog(command: CommandInfo, args: Args, micros: number, client: SlowLogClient): void {
     const { deps } = this;
-    const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
-    deps.slowLog.add(args, isSecret, micros, deps.nowMs(), client, slowLogLimits(deps.settings, 'slowlog-max-len'));
+    this.reports.addWithArgs(args, (shown) => {
+      const isSecret = (arg: number): boolean => isSecretArgument(command, shown, arg);
+      deps.slowLog.add(shown, isSecret, micros, deps.nowMs(), client, slowLogLimits(deps.settings, 'slowlog-max-len'));
+    });
   }
 
   /** Starts a segment at `uptimeMs`. `calls` is the total number of commands that this thread has executed. */

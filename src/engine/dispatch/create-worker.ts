@@ -23,6 +23,7 @@ import type { ServerContext } from '../api/session/session.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
+import { DeferredReports } from './atomic/deferred-reports.ts';
 import { Watches } from './atomic/watches.ts';
 import { CallStatistics } from './call-statistics.ts';
 import { CommandTiming } from './command-timing.ts';
@@ -197,7 +198,8 @@ export function createWorker(deps: WorkerDeps): Engine {
     executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
   });
   const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
-  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries);
+  const reports = new DeferredReports();
+  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries, reports);
   for (const one of [ctx, serving]) {
     one.listeners = listeners;
     one.reads = pushes.reads;
@@ -212,7 +214,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.running);
+  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, reports, deps.running);
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
@@ -230,7 +232,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     blocked,
     executor,
     copies: new SteppedCopies({ ...deps, executor }, cleanup),
-    calls: new CallStatistics(server, timing, deps.counters),
+    calls: new CallStatistics(server, timing, deps.counters, reports),
     readyKeys,
     rings,
     facts,

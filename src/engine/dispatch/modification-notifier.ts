@@ -10,6 +10,7 @@ import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { ChangeListeners, CommandContext } from '../api/command-context.ts';
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
+import type { DeferredReports } from './atomic/deferred-reports.ts';
 import type { LocalExpiries } from './local-expiries.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
 
@@ -23,11 +24,19 @@ export class ModificationNotifier implements ChangeListeners {
   private readonly pushes: PushHub;
   private readonly readyKeys: ReadyKeys;
   private readonly localExpiries: LocalExpiries;
+  private readonly reports: DeferredReports;
   /** True if the current operation has flushed a database while clients use tracking. */
   private flushed = false;
 
   /** `tables` contains the interest table of each shard. */
-  constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localExpiries: LocalExpiries) {
+  constructor(
+    tables: readonly InterestTable[],
+    pushes: PushHub,
+    readyKeys: ReadyKeys,
+    localExpiries: LocalExpiries,
+    reports: DeferredReports,
+  ) {
+    this.reports = reports;
     this.localExpiries = localExpiries;
     this.tables = tables;
     this.pushes = pushes;
@@ -95,9 +104,19 @@ export class ModificationNotifier implements ChangeListeners {
   }
 
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void {
-    const { args } = ctx;
-    const start = args.starts[arg];
-    this.pushes.changes.changed(ks.shard, ctx.db, LIFECYCLE_EVENT.keymiss, 0, args.buf, start, args.ends[arg], -1);
+    const { args, db } = ctx;
+    const { signalsMisses } = ctx.settings;
+    if (signalsMisses) this.reports.enforceLimit(args.length(arg));
+    if (signalsMisses && this.reports.isDeferring) this.deferMiss(ks.shard, db, args.bytes(arg));
+    else this.pushMiss(ks.shard, db, args.buf, args.starts[arg], args.ends[arg]);
+  }
+
+  private deferMiss(shard: number, db: number, key: Buffer): void {
+    this.reports.add(key.length, () => this.pushMiss(shard, db, key, 0, key.length));
+  }
+
+  private pushMiss(shard: number, db: number, buf: Buffer, start: number, end: number): void {
+    this.pushes.changes.changed(shard, db, LIFECYCLE_EVENT.keymiss, 0, buf, start, end, -1);
   }
 
   private watchesIn(ctx: CommandContext, shard: number): boolean {

@@ -15,6 +15,7 @@ import {
 import { recordRefusal } from '../api/session/refusals.ts';
 import type { Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
+import type { DeferredReports } from './atomic/deferred-reports.ts';
 
 /** The reasons why EXEC refuses a queued command, by DENIED. */
 const CHANGED_REASONS = [
@@ -44,10 +45,15 @@ export function refuseByRights(session: Session, command: CommandInfo, args: Arg
  * Like `refuseByRights`, for a command that a script calls. If another node relayed the script, that node cannot see
  * the call, so the permissions of the original user (`scriptUser`) are also checked here.
  */
-export function refuseInScript(session: Session, command: CommandInfo, args: Args): string | null {
+export function refuseInScript(
+  session: Session,
+  command: CommandInfo,
+  args: Args,
+  reports: DeferredReports,
+): string | null {
   const { user, scriptUser, db } = session;
-  const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT);
-  return error ?? (scriptUser === null ? null : refuse(session, command, args, db, IN_SCRIPT, scriptUser));
+  const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT, reports);
+  return error ?? (scriptUser === null ? null : refuse(session, command, args, db, IN_SCRIPT, reports, scriptUser));
 }
 
 /**
@@ -70,6 +76,7 @@ function refuse(
   args: Args,
   db: number,
   formatError: ErrorFormatter,
+  scriptReports: DeferredReports | null = null,
   user = session.user,
 ): string | null {
   const denial = findDenial(user, command, args, db);
@@ -78,7 +85,7 @@ function refuse(
   if (ownError !== null) return ownError;
   // ACL LOG shows the command that the client has sent. Within a script or a transaction, that is EVAL or EXEC.
   if (formatError === NO_PERMISSION) session.lastCommand = command.id;
-  record(session, command, args, denial, formatError === IN_SCRIPT);
+  record(session, command, args, denial, scriptReports);
   return formatError(user, command, denial);
 }
 
@@ -90,14 +97,23 @@ function unnamedKeysError(command: CommandInfo, args: Args, denial: number): str
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }
 
-function record(session: Session, command: CommandInfo, args: Args, denial: number, inScript: boolean): void {
+function record(
+  session: Session,
+  command: CommandInfo,
+  args: Args,
+  denial: number,
+  scriptReports: DeferredReports | null,
+): void {
   const part = deniedPart(denial);
-  if (part === DENIED.command) return recordRefusal(session, 'command', command.shownName, inScript);
-  const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
-  recordRefusal(
-    session,
-    part === DENIED.key ? 'key' : part === DENIED.database ? 'database' : 'channel',
-    name,
-    inScript,
-  );
+  const isCommand = part === DENIED.command;
+  const name = isCommand ? command.shownName : args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
+  const reason = isCommand
+    ? 'command'
+    : part === DENIED.key
+      ? 'key'
+      : part === DENIED.database
+        ? 'database'
+        : 'channel';
+  if (scriptReports === null) recordRefusal(session, reason, name);
+  else scriptReports.add(name.length, () => recordRefusal(session, reason, name, true));
 }

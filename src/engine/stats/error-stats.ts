@@ -33,6 +33,13 @@ export function createErrorStats(threads: number): ErrorStatsMemory {
   };
 }
 
+/** Returns the code of an error reply; buf[start, end) is its text without the '-'. */
+export function errorCodeOf(buf: Buffer, start: number, end: number): string {
+  let stop = start;
+  while (stop < end && stop - start < MAX_CODE_LENGTH && buf[stop] !== 0x20 && buf[stop] !== 0x0d) stop++;
+  return buf.toString('latin1', start, stop);
+}
+
 /** Counts the error replies of one thread by code, and reads the sums of all threads. */
 export class ErrorStats {
   private readonly words: Int32Array;
@@ -53,9 +60,7 @@ export class ErrorStats {
 
   /** Counts an error reply; buf[start, end) is its text without the '-'. */
   count(buf: Buffer, start: number, end: number): void {
-    let stop = start;
-    while (stop < end && stop - start < MAX_CODE_LENGTH && buf[stop] !== 0x20 && buf[stop] !== 0x0d) stop++;
-    this.countCode(buf.toString('latin1', start, stop));
+    this.countCode(errorCodeOf(buf, start, end));
   }
 
   countCode(code: string): void {

@@ -1,9 +1,10 @@
 /** Checks that clients cannot tell from random numbers, statistics or logs that several workers serve them. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
 const servers = new ServerGroup();
 let server: ServerProcess;
@@ -49,5 +50,73 @@ describe('math.random', () => {
   test('gives concurrent scripts with the same seed the same numbers', async () => {
     const lists = await Promise.all(clients.map((client) => draw(client, 5000, 'math.randomseed(7)')));
     expect(new Set(lists.map(String)).size).toBe(1);
+  });
+});
+
+describe('a script that is restarted', () => {
+  let scriptCount = 0;
+
+  /** Runs a new script in which PUBLISH causes a restart after `code`. */
+  async function restart(code: string, client = clients[0]): Promise<void> {
+    await client.must('CONFIG', 'RESETSTAT');
+    await client.must('EVAL', `${code} redis.call('PUBLISH', 'channel', ${scriptCount++})`, 1, 'n');
+  }
+
+  async function connect(...command: string[]): Promise<RespClient> {
+    const client = await server.connect();
+    onTestFinished(() => client.close());
+    await client.must(...command);
+    return client;
+  }
+
+  /** Returns what `listener` receives before a read of the missing key `marker`. */
+  async function received(listener: RespClient): Promise<string> {
+    await clients[0].must('GET', 'marker');
+    let text = '';
+    for (let one = ''; !one.includes('marker'); one = String(await listener.nextReply())) text += one;
+    return text;
+  }
+
+  test('is counted once', async () => {
+    await restart(`redis.call('INCR', 'n') redis.call('MGET', 'n', '{n}missing')
+      redis.pcall('LPOP', 'n') redis.pcall('GET')`);
+    const info = String(await clients[0].must('INFO', 'everything'));
+    expect(info).toMatch(/^scripts_taken_back:1\b/m);
+    for (const name of ['eval', 'incr', 'mget', 'lpop', 'publish']) expect(info).toContain(`cmdstat_${name}:calls=1,`);
+    expect(info).toMatch(/^cmdstat_lpop:.*failed_calls=1\b/m);
+    expect(info).toMatch(/^cmdstat_get:.*rejected_calls=1,/m);
+    for (const line of ['keyspace_hits:1', 'keyspace_misses:1', 'total_error_replies:2', 'total_commands_processed:6'])
+      expect(info).toContain(`${line}\r`);
+  });
+
+  test('is shown once by MONITOR, like a script that is not restarted', async () => {
+    const monitor = await connect('MONITOR');
+    const code = "redis.call('INCR', 'n') redis.call('SELECT', 1) redis.call('GET', 'n')";
+    await restart(code);
+    await clients[0].must('EVAL', code, 1, 'n');
+    const lines = ['0 lua] "INCR"', '0 lua] "SELECT"', '1 lua] "GET"'];
+    expect((await received(monitor)).match(/\d lua\] "\w+"/g)).toEqual([...lines, '1 lua] "PUBLISH"', ...lines]);
+  });
+
+  test('is logged once by SLOWLOG, ACL LOG and redis.log', async () => {
+    await clients[0].must('ACL', 'SETUSER', 'limited', 'on', 'nopass', '~*', '&*', '+@all', '-decr');
+    const client = await connect('AUTH', 'limited', 'any');
+    await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', 0);
+    await restart("redis.call('INCRBY', 'n', 7) redis.pcall('DECR', 'n') redis.log(3, 'in the script')", client);
+    await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', 10_000);
+    expect(String(await client.must('SLOWLOG', 'GET')).match(/INCRBY,n,7/g)).toHaveLength(1);
+    expect(String(await client.must('ACL', 'LOG'))).toMatch(/^count,1,reason,command,context,lua/);
+    await client.must('EVAL', "redis.log(3, 'after the script')", 0);
+    await waitUntil('the log is written', () => server.log().includes('after the script'));
+    expect(server.log().match(/in the script/g)).toHaveLength(1);
+  });
+
+  test('sends one keymiss event, like a script that is not restarted', async () => {
+    await clients[0].must('CONFIG', 'SET', 'notify-keyspace-events', 'Em');
+    onTestFinished(async () => void (await clients[0].must('CONFIG', 'SET', 'notify-keyspace-events', '')));
+    const listener = await connect('SUBSCRIBE', '__keyevent@0__:keymiss');
+    await restart("redis.call('GET', '{n}first')");
+    await clients[0].must('EVAL', "redis.call('GET', '{n}second') redis.call('INCR', 'n')", 1, 'n');
+    expect((await received(listener)).match(/\{n\}\w+/g)).toEqual(['{n}first', '{n}second']);
   });
 });

@@ -1,5 +1,6 @@
 /** Writes the output of `redis.log` to the server log. */
 import type { ServerContext } from '../../api/session/session.ts';
+import type { DeferredReports } from './deferred-reports.ts';
 
 /** The log levels, indexed by the level argument of `redis.log`. The setting `loglevel` uses the same order. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;
@@ -14,17 +15,22 @@ const MAX_LINES_PER_SECOND = 10_000;
  */
 export class ScriptLog {
   private readonly server: ServerContext;
+  private readonly reports: DeferredReports;
   private secondBeganMs = Number.NEGATIVE_INFINITY;
   private lines = 0;
 
-  constructor(server: ServerContext) {
+  constructor(server: ServerContext, reports: DeferredReports) {
+    this.reports = reports;
     this.server = server;
   }
 
   /** Logs a line. `level` goes from 0 (debug) to 3 (warning). */
   write(level: number, text: string): void {
-    const { settings, control } = this.server;
-    if (level < settings.number('loglevel')) return;
+    if (level >= this.server.settings.number('loglevel')) this.reports.add(text.length, () => this.emit(level, text));
+  }
+
+  private emit(level: number, text: string): void {
+    const { control } = this.server;
     const nowMs = this.server.uptimeMs();
     if (nowMs - this.secondBeganMs >= 1000) {
       this.secondBeganMs = nowMs;

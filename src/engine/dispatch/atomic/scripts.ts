@@ -31,9 +31,8 @@ import { scriptSha } from '../../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { Attempt } from '../attempt.ts';
-import type { CallStatistics } from '../call-statistics.ts';
+import { type CallStatistics, ScriptCalls } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
-import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
@@ -106,6 +105,7 @@ export class Scripts implements ScriptHost {
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
   private readonly calls: CallStatistics;
+  private readonly scriptCalls: ScriptCalls;
   private readonly batchUndo: BatchUndo;
   /** The names of scripts known to use undeclared keys. These scripts start with all latches. */
   private readonly undeclared = new Set<string>();
@@ -145,7 +145,7 @@ export class Scripts implements ScriptHost {
     calls: CallStatistics;
   }) {
     this.server = parts.server;
-    this.scriptLog = new ScriptLog(parts.server);
+    this.scriptLog = new ScriptLog(parts.server, parts.calls.reports);
     this.executor = parts.executor;
     this.atomicBatch = parts.atomicBatch;
     this.modes = parts.modes ?? null;
@@ -153,6 +153,7 @@ export class Scripts implements ScriptHost {
     this.facts = parts.facts;
     this.counters = parts.counters;
     this.calls = parts.calls;
+    this.scriptCalls = new ScriptCalls(parts.calls, parts.server);
     this.recentKeys = new RecentKeys(parts.executor.router);
     this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
   }
@@ -191,11 +192,15 @@ export class Scripts implements ScriptHost {
     if (this.undoable) this.batchUndo.begin();
     const mark = reply.mark();
     const changes = ctx.counters[COUNTER.changes];
+    const hits = ctx.counters[COUNTER.keyspaceHits];
+    const misses = ctx.counters[COUNTER.keyspaceMisses];
     this.execute(session, called, args, reply);
     if (this.restart) {
       reply.rewind(mark);
       this.batchUndo.undo();
       ctx.counters[COUNTER.changes] = changes;
+      ctx.counters[COUNTER.keyspaceHits] = hits;
+      ctx.counters[COUNTER.keyspaceMisses] = misses;
       if (hasAllLatches || atomicBatch.hitLockedKey) return atomicBatch.waitForLocks();
       atomicBatch.releaseLatches();
       this.remember(called.name);
@@ -364,9 +369,7 @@ export class Scripts implements ScriptHost {
     session.isExecuting = true;
     store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.uptimeMs());
     const mark = reply.mark();
-    const outcome = called.isFunction
-      ? engine.callFunction(called.name, args, FIRST_KEY, called.keys, reply)
-      : engine.run(called.name, args, FIRST_KEY, called.keys, reply);
+    const outcome = this.runCode(session, called, args, reply);
     store.end(server.thread);
     ctx.inScript = false;
     this.setReplicated(true);
@@ -380,6 +383,19 @@ export class Scripts implements ScriptHost {
     if (outcome === OUTCOME.done) return;
     reply.rewind(mark);
     reply.error(this.errorOf(engine, called, outcome));
+  }
+
+  /** Runs the Lua code and returns its OUTCOME. The run is counted and reported unless the script must restart. */
+  private runCode(session: Session, called: ScriptCall, args: Args, reply: ReplyWriter): number {
+    const { engine } = this.runtime;
+    if (this.undoable) this.calls.reports.begin();
+    try {
+      return called.isFunction
+        ? engine.callFunction(called.name, args, FIRST_KEY, called.keys, reply)
+        : engine.run(called.name, args, FIRST_KEY, called.keys, reply);
+    } finally {
+      this.scriptCalls.endRun(session, !this.restart);
+    }
   }
 
   private errorOf(engine: ScriptEngine, called: ScriptCall, outcome: number): string {
@@ -426,19 +442,19 @@ export class Scripts implements ScriptHost {
     if (refusal !== null || command === null) {
       if (this.restart) return false;
       reply.error(refusal!);
-      this.calls.countRejection(command, reply, 0);
+      this.scriptCalls.countError(command, reply, 0, 'rejected');
       return true;
     }
     const session = this.session!;
     const start = reply.pos;
-    const began = this.calls.beginCall(session, command, args, CALLER.script);
+    const began = this.calls.beginScriptCall(session, command, args);
     if (command.isWrite && !this.markWrite()) return false;
     if (command.session !== null) {
       // A published message cannot be undone, so restart the script with all latches first.
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
       runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
-    this.calls.endCall(session, command, args, reply, start, began, CALLER.script);
+    this.scriptCalls.endCall(session, command, args, reply, start, began);
     return true;
   }
 
@@ -502,7 +518,7 @@ export class Scripts implements ScriptHost {
     if ((command.flagBits & FLAG.noscript) !== 0 && !this.runtime.store.isFree) return NOT_IN_SCRIPTS;
     if (command.isScript) return NOT_IN_SCRIPTS;
     const session = this.session!;
-    const denial = refuseInScript(session, command, args);
+    const denial = refuseInScript(session, command, args, this.calls.reports);
     if (denial !== null) return denial;
     if (this.isStale && (command.flagBits & FLAG.stale) === 0) return STALE_COMMAND;
     const called = this.called!;
@@ -537,6 +553,7 @@ export class Scripts implements ScriptHost {
   runsOn(): boolean {
     // No session means that a function library is being loaded. The script engine enforces that time limit itself.
     if (this.session === null) return true;
+    this.calls.reports.enforceLimit();
     this.whileRunning();
     return !this.runtime.store.isKilled(this.server.thread);
   }
@@ -545,8 +562,12 @@ export class Scripts implements ScriptHost {
     return this.called === null ? '' : this.called.name;
   }
 
-  /** Publishes name and arguments of the running script, for FUNCTION STATS. */
+  /**
+   * Publishes name and arguments of a slow script, for FUNCTION STATS. Also stops deferring reports, because the script
+   * may never end, and because this thread now serves other clients.
+   */
   describe(): void {
+    this.calls.reports.end(true);
     const args = this.calledArgs!;
     // The shared description buffer cannot hold more or longer arguments than this.
     const words = Array.from({ length: Math.min(args.count, TEXT_BYTES / 3) | 0 }, (_, i) =>
