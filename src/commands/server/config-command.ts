@@ -104,6 +104,7 @@ export function configResetstat(session: Session, _args: Args, reply: ReplyWrite
   const { counters, samples, commandStats, errorStats, slotLoads, latencyHistograms } = session.server;
   for (const name of COUNTER_NAMES) if (!KEPT_COUNTERS.includes(name)) counters.reset(name);
   samples.resetRates();
+  samples.marks.reset();
   commandStats.reset();
   errorStats.reset();
   slotLoads.reset();

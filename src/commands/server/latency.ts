@@ -74,10 +74,8 @@ export function latencyHistogram(session: Session, args: Args, reply: ReplyWrite
   const { commandStats, latencyHistograms } = session.server;
   const found: { name: string; calls: number; histogram: [number, number][] }[] = [];
   for (const [name, ids] of idsByShownName(named)) {
-    let calls = 0;
-    for (const id of ids) calls += commandStats.stats(id).calls;
-    const histogram = latencyHistograms.cumulative(ids, calls);
-    if (histogram.length > 0) found.push({ name, calls, histogram });
+    const histogram = latencyHistograms.cumulative(ids, commandStats);
+    if (histogram.length > 0) found.push({ name, calls: histogram.at(-1)![1], histogram });
   }
   reply.map(found.length);
   for (const { name, calls, histogram } of found) {

@@ -4,6 +4,7 @@
  *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed,
  *             slow calls, their micros | command 1 … ] [ thread 1 … ] …
  *             [ baseline of all commands ] [ number of resets ]
+ *   estimates  Int32 lock | Float64: [ command 0: the fields of ESTIMATE | command 1 … ]
  *
  * Not every call is timed (src/engine/dispatch/command-timing.ts). Exact times count for themselves, sampled ones also
  * for the untimed calls.
@@ -11,7 +12,11 @@
  * Invariant 1: each thread writes its own part only.
  * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a
  *              writer.
+ * Invariant 3: the time of a call is estimated once, by the first reader that sees the call. Later samples do not
+ *              change that estimate, so the total never decreases (rule "counters never decrease").
  */
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
+
 /**
  * The maximum number of commands. It is a constant so that the acceptor can allocate the statistics without loading the
  * commands, which would slow down startup.
@@ -28,11 +33,15 @@ const FAILED = 6;
 const SLOW_CALLS = 7;
 const SLOW_MICROS = 8;
 const FIELDS = 9;
+/** The calls whose time has been estimated, that time, and the sums of the samples that have been used. */
+const ESTIMATE = { calls: 0, micros: 1, sampledCalls: 2, sampledMicros: 3 } as const;
+const ESTIMATE_FIELDS = 4;
 /** A timed call counts as slow if it takes at least this long. */
 const SLOW_FROM_MICROS = 1000;
 
 export interface CommandStatsMemory {
   words: SharedArrayBuffer;
+  estimates: SharedArrayBuffer;
   commands: number;
   threads: number;
 }
@@ -46,13 +55,20 @@ export interface CommandTotals {
 
 /** Allocates the shared counters for this many commands and writing threads. */
 export function createCommandStats(commands: number, threads: number): CommandStatsMemory {
-  return { words: new SharedArrayBuffer(((threads + 1) * commands * FIELDS + 1) * 8), commands, threads };
+  return {
+    words: new SharedArrayBuffer(((threads + 1) * commands * FIELDS + 1) * 8),
+    estimates: new SharedArrayBuffer((1 + commands * ESTIMATE_FIELDS) * 8),
+    commands,
+    threads,
+  };
 }
 
 /** Counts the calls of one thread by command id, and reads the sums of all threads. */
 export class CommandStats {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
+  private readonly lock: Int32Array;
+  private readonly estimates: Float64Array;
   private readonly commands: number;
   private readonly threads: number;
 
@@ -62,6 +78,8 @@ export class CommandStats {
     const partBytes = memory.commands * FIELDS * 8;
     this.all = new Float64Array(memory.words);
     this.own = new Float64Array(memory.words, thread * partBytes, memory.commands * FIELDS);
+    this.lock = new Int32Array(memory.estimates, 0, 1);
+    this.estimates = new Float64Array(memory.estimates, 8, memory.commands * ESTIMATE_FIELDS);
     this.commands = memory.commands;
     this.threads = memory.threads;
   }
@@ -112,11 +130,17 @@ export class CommandStats {
     return sum;
   }
 
+  /** Returns the calls of a command since the last reset. */
+  calls(command: number): number {
+    return this.sum(command * FIELDS + CALLS);
+  }
+
   /** Returns the totals of a command since the last reset. */
   stats(command: number): CommandTotals {
     const at = command * FIELDS;
-    const calls = this.sum(at + CALLS);
-    return { calls, micros: this.micros(at, calls), rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };
+    const calls = this.calls(command);
+    const micros = calls === 0 ? 0 : underWordLock(this.lock, 0, () => this.micros(command));
+    return { calls, micros, rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };
   }
 
   /**
@@ -127,15 +151,28 @@ export class CommandStats {
     return { calls: this.sum(command * FIELDS + SLOW_CALLS), micros: this.sum(command * FIELDS + SLOW_MICROS) };
   }
 
-  private micros(at: number, calls: number): number {
+  /** Estimates the time of the new untimed calls, and returns the total time. The caller holds the lock. */
+  private micros(command: number): number {
+    const at = command * FIELDS;
+    const calls = this.calls(command);
     const exactCalls = this.sum(at + EXACT_CALLS);
     const exactMicros = this.sum(at + EXACT_MICROS);
     const sampledCalls = this.sum(at + SAMPLED_CALLS);
     const sampledMicros = this.sum(at + SAMPLED_MICROS);
     if (exactCalls + sampledCalls === 0) return 0;
-    const mean = sampledCalls > 0 ? sampledMicros / sampledCalls : exactMicros / exactCalls;
-    // A call may be timed in one thread before it is counted in another.
-    return exactMicros + mean * Math.max(0, calls - exactCalls);
+    const estimate = this.estimates.subarray(command * ESTIMATE_FIELDS);
+    // The difference can be negative, because a call may be timed before it is counted.
+    const newCalls = calls - exactCalls - estimate[ESTIMATE.calls];
+    if (newCalls > 0) {
+      const newSamples = sampledCalls - estimate[ESTIMATE.sampledCalls];
+      const overallMean = sampledCalls > 0 ? sampledMicros / sampledCalls : exactMicros / exactCalls;
+      const mean = newSamples > 0 ? (sampledMicros - estimate[ESTIMATE.sampledMicros]) / newSamples : overallMean;
+      estimate[ESTIMATE.calls] += newCalls;
+      estimate[ESTIMATE.micros] += newCalls * mean;
+      estimate[ESTIMATE.sampledCalls] = sampledCalls;
+      estimate[ESTIMATE.sampledMicros] = sampledMicros;
+    }
+    return exactMicros + estimate[ESTIMATE.micros];
   }
 
   get resets(): number {
@@ -146,6 +183,9 @@ export class CommandStats {
     const words = this.commands * FIELDS;
     this.all[(this.threads + 1) * words]++;
     const baseline = this.threads * words;
-    for (let word = 0; word < words; word++) this.all[baseline + word] += this.sum(word);
+    underWordLock(this.lock, 0, () => {
+      for (let word = 0; word < words; word++) this.all[baseline + word] += this.sum(word);
+      this.estimates.fill(0);
+    });
   }
 }

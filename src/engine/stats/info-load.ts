@@ -14,7 +14,10 @@ export function loadSection(source: InfoSource, fields: InfoFields, commands: re
   // server's own clock.
   fields.add('process_uptime_usec', Math.round(process.uptime() * 1e6));
   fields.add('stat_resets', commandStats.resets);
-  fields.add('total_changes', counters.sum('changes'));
+  fields.add(
+    'total_changes',
+    source.samples.marks.raise('changes', () => counters.sum('changes')),
+  );
   fields.add('machine_cpu_ms', `idle=${machine.idle},total=${machine.all}`);
   fields.add('available_cores', cores);
   fields.add(

@@ -196,7 +196,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   );
   fields.add(
     'lazyfreed_objects',
-    sum(source.spaces, ({ values }) => values.objectsFreed),
+    source.samples.marks.raise('freedObjects', () => sum(source.spaces, ({ values }) => values.objectsFreed)),
   );
 }
 
@@ -289,13 +289,9 @@ function persistence(source: InfoSource, fields: InfoFields): void {
 /** Fields of INFO stats that show one counter. */
 const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['rejected_connections', 'connectionsRejected'],
-  ['expired_keys', 'expiredKeys'],
-  ['expired_subkeys', 'expiredFields'],
   ['evicted_keys', 'evictedKeys'],
   ['evicted_clients', 'evictedClients'],
   ['evicted_scripts', 'evictedScripts'],
-  ['keyspace_hits', 'keyspaceHits'],
-  ['keyspace_misses', 'keyspaceMisses'],
   ['total_reads_processed', 'readsProcessed'],
   ['total_writes_processed', 'writesProcessed'],
   ['client_query_buffer_limit_disconnections', 'inputLimitDisconnections'],
@@ -325,6 +321,14 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['active_defrag_key_hits', 'defragKeyHits'],
   ['active_defrag_key_misses', 'defragKeyMisses'],
 ];
+
+/** Fields of INFO stats whose counter is decremented when an operation is rolled back or repeated. */
+const UNDOABLE_STATS = [
+  ['expired_keys', 'expiredKeys'],
+  ['expired_subkeys', 'expiredFields'],
+  ['keyspace_hits', 'keyspaceHits'],
+  ['keyspace_misses', 'keyspaceMisses'],
+] as const;
 
 /** Fields of features that do not exist in this version. */
 const UNUSED_STATS: readonly string[] = [
@@ -363,6 +367,11 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.add('total_net_output_bytes', counters.sum('netOutputBytes'));
   fields.add('instantaneous_input_kbps', (samples.inputBytesPerSecond() / 1024).toFixed(2));
   fields.add('instantaneous_output_kbps', (samples.outputBytesPerSecond() / 1024).toFixed(2));
+  for (const [field, counter] of UNDOABLE_STATS)
+    fields.add(
+      field,
+      samples.marks.raise(counter, () => counters.sum(counter)),
+    );
   for (const [field, counter] of PLAIN_STATS) fields.add(field, counters.sum(counter));
   fields.add(
     'owner_commands_perc',

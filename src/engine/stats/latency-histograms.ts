@@ -4,15 +4,19 @@
  *   places       Int32: [ thread 0: command 0, 1 … ] [ thread 1 … ] … [ the number of histograms ]
  *                each is the index of a histogram + 1, or 0 before the first timed call
  *   histograms   Float64: [ calls in bucket 0, 1, … | their baselines ] …
+ *   reported     Int32 lock | Float64: [ command 0: calls reported for the limit 1, 2, 4 … µs | command 1 … ]
  *
  * Buckets are logarithmic: 16 for each power of two nanoseconds, so the error is at most 1/16. The last one ends at
  * 2^36 ns (a minute) and also counts all longer calls. A sampled call counts as often as the number of calls that it
  * represents.
  *
  * Invariant 1: each thread writes its own histograms only. A reset stores a baseline, which readers subtract.
+ * Invariant 2: a reported call never moves to another limit (rule "counters never decrease").
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
-import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
+import type { CommandStats } from './command-stats.ts';
 
 const STEP_BITS = 4;
 const STEPS = 1 << STEP_BITS;
@@ -20,10 +24,12 @@ const MAX_EXPONENT = 36;
 export const BUCKETS = (MAX_EXPONENT - STEP_BITS + 1) * STEPS;
 const HISTOGRAM_DOUBLES = 2 * BUCKETS;
 const MAX_NANOS = 2 ** MAX_EXPONENT - 1;
+const LIMITS = limitOf(BUCKETS - 1) + 1;
 
 export interface LatencyHistogramsMemory {
   places: SharedArrayBuffer;
   histograms: SharedArrayBuffer;
+  reported: SharedArrayBuffer;
   commands: number;
   threads: number;
 }
@@ -32,7 +38,8 @@ export interface LatencyHistogramsMemory {
 export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
   const count = threads * commands;
   const histograms = createGrowingMemory(count * HISTOGRAM_DOUBLES * 8);
-  return { places: sparseBytes((count + 1) * 4), histograms, commands, threads };
+  const reported = sparseBytes((1 + commands * LIMITS) * 8);
+  return { places: sparseBytes((count + 1) * 4), histograms, reported, commands, threads };
 }
 
 function bucketOf(nanos: number): number {
@@ -49,10 +56,17 @@ function longestOf(bucket: number): number {
   return (STEPS + (bucket % STEPS) + 1) * 2 ** (exponent - STEP_BITS) - 1;
 }
 
+/** Returns the smallest n for which the calls of a bucket took at most 2^n microseconds. */
+function limitOf(bucket: number): number {
+  return Math.max(0, Math.ceil(Math.log2(longestOf(bucket) / 1000)));
+}
+
 /** Records the latencies of one thread by command id, and reads the histograms of all threads together. */
 export class LatencyHistograms {
   private readonly places: Int32Array;
   private readonly histograms: GrowingMemory;
+  private readonly lock: Int32Array;
+  private readonly reported: Float64Array;
   private readonly commands: number;
   private readonly threads: number;
   private readonly thread: number;
@@ -62,6 +76,8 @@ export class LatencyHistograms {
     if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no latency histograms`);
     this.places = wordsOf(memory.places);
     this.histograms = new GrowingMemory(memory.histograms);
+    this.lock = new Int32Array(memory.reported, 0, 1);
+    this.reported = doublesOf(memory.reported, 8);
     this.commands = memory.commands;
     this.threads = memory.threads;
     this.thread = thread;
@@ -147,31 +163,51 @@ export class LatencyHistograms {
 
   /**
    * Returns the cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps
-   * without calls are left out. Not all calls are timed, so the result is scaled to `calls` calls. It is empty if no
-   * call was timed.
+   * without calls are left out. The last step includes all calls in `stats`, except those of a command that has never
+   * been timed.
    */
-  cumulative(commands: readonly number[], calls: number): [micros: number, calls: number][] {
-    const { counts, total } = this.counts(commands);
+  cumulative(commands: readonly number[], stats: Pick<CommandStats, 'calls'>): [micros: number, calls: number][] {
+    const parts = commands
+      .filter((command) => stats.calls(command) > 0)
+      .map((command) => underWordLock(this.lock, 0, () => this.report(command, stats.calls(command))));
     const result: [number, number][] = [];
     let seen = 0;
-    let shown = 0;
-    let limitMicros = 1;
-    for (let bucket = 0; bucket < BUCKETS; bucket++) {
-      if (counts[bucket] === 0) continue;
-      while (longestOf(bucket) > limitMicros * 1000) {
-        if (seen > shown) result.push([limitMicros, Math.round((seen / total) * calls)]);
-        shown = seen;
-        limitMicros *= 2;
-      }
-      seen += counts[bucket];
+    for (let limit = 0; limit < LIMITS; limit++) {
+      const calls = parts.reduce((sum, part) => sum + part[limit], 0);
+      if (calls > 0) result.push([2 ** limit, (seen += calls)]);
     }
-    if (seen > shown) result.push([limitMicros, calls]);
     return result;
   }
 
+  /**
+   * Returns the command's calls for each limit. Not all calls are timed, so the histogram is scaled to `calls`. The
+   * calls since the last report go to the limits that have less than their share, starting with the slowest.
+   */
+  private report(command: number, calls: number): Float64Array {
+    const reported = this.reported.subarray(command * LIMITS, (command + 1) * LIMITS);
+    const { counts, total } = this.counts([command]);
+    const timed = new Float64Array(LIMITS);
+    for (let bucket = 0; bucket < BUCKETS; bucket++) if (counts[bucket] > 0) timed[limitOf(bucket)] += counts[bucket];
+    let newCalls = calls - reported.reduce((sum, count) => sum + count);
+    let slower = 0;
+    for (let limit = LIMITS - 1; limit >= 0 && newCalls > 0 && total > 0; limit--) {
+      // Round the cumulative counts, so that the shares add up to `calls`.
+      const share = Math.round(((slower + timed[limit]) / total) * calls) - Math.round((slower / total) * calls);
+      slower += timed[limit];
+      const added = Math.min(Math.max(0, share - reported[limit]), newCalls);
+      reported[limit] += added;
+      newCalls -= added;
+    }
+    return reported.slice();
+  }
+
+  /** Call it after `CommandStats.reset`, so that no call from before the reset is reported again. */
   reset(): void {
-    for (let thread = 0; thread < this.threads; thread++)
-      for (let command = 0; command < this.commands; command++)
-        this.histogramOf(thread, command)?.copyWithin(BUCKETS, 0, BUCKETS);
+    underWordLock(this.lock, 0, () => {
+      for (let thread = 0; thread < this.threads; thread++)
+        for (let command = 0; command < this.commands; command++)
+          this.histogramOf(thread, command)?.copyWithin(BUCKETS, 0, BUCKETS);
+      this.reported.fill(0);
+    });
   }
 }

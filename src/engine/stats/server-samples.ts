@@ -1,12 +1,13 @@
 /**
  * Rates and the memory peak for INFO. The acceptor takes a sample ten times a second; all threads read.
  *
- *   Float64:  [ time of the last sample, next index in the rings, memory peak, counters at the last sample, memory
+ *   Float64:  [ time of the last sample, next index in the rings, counters at the last sample, memory
  *             above maxmemory: ms in
  *               all, monotonic ms since when ]
  *             [ a ring of 16 rates per second for each of RATES ]
  */
 import { ContainerLimit, createContainerLimit } from './container-limit.ts';
+import { createHighWaterMarks, HighWaterMarks } from './high-water-marks.ts';
 import type { CounterName, ServerCounters } from './server-counters.ts';
 
 const RING = 16;
@@ -21,8 +22,7 @@ const RATES: readonly CounterName[] = [
 ];
 const AT_MS = 0;
 const AT_RING_INDEX = 1;
-const AT_PEAK_BYTES = 2;
-const AT_RAW = 4;
+const AT_RAW = 2;
 const AT_EXCEEDED_MS = AT_RAW + RATES.length;
 const AT_EXCEEDED_SINCE = AT_EXCEEDED_MS + 1;
 const AT_RINGS = AT_EXCEEDED_SINCE + 1;
@@ -30,21 +30,24 @@ const WORDS = AT_RINGS + RATES.length * RING;
 
 export interface ServerSamplesMemory {
   words: SharedArrayBuffer;
+  marks: SharedArrayBuffer;
   container: SharedArrayBuffer;
 }
 
 /** Allocates the shared memory for the rates and the memory peak. */
 export function createServerSamples(): ServerSamplesMemory {
-  return { words: new SharedArrayBuffer(WORDS * 8), container: createContainerLimit() };
+  return { words: new SharedArrayBuffer(WORDS * 8), marks: createHighWaterMarks(), container: createContainerLimit() };
 }
 
 /** A thread's view of the shared samples. Only one thread may call `sample`. All times are monotonic ms. */
 export class ServerSamples {
   readonly container: ContainerLimit;
+  readonly marks: HighWaterMarks;
   private readonly f64: Float64Array;
 
   constructor(memory: ServerSamplesMemory) {
     this.f64 = new Float64Array(memory.words);
+    this.marks = new HighWaterMarks(memory.marks);
     this.container = new ContainerLimit(memory.container);
   }
 
@@ -54,10 +57,14 @@ export class ServerSamples {
     const isExceeded = maxBytes !== 0 && usedBytes > maxBytes;
     if (isExceeded && f64[AT_EXCEEDED_SINCE] === 0) f64[AT_EXCEEDED_SINCE] = nowMs;
     if (!isExceeded) {
-      f64[AT_EXCEEDED_MS] += this.exceededMs(nowMs);
-      f64[AT_EXCEEDED_SINCE] = 0;
+      // Update both words under the lock of the marks, so that no reader counts the period twice.
+      this.marks.raise('exceededMs', () => {
+        f64[AT_EXCEEDED_MS] += this.exceededMs(nowMs);
+        f64[AT_EXCEEDED_SINCE] = 0;
+        return f64[AT_EXCEEDED_MS];
+      });
     }
-    if (usedBytes > f64[AT_PEAK_BYTES]) f64[AT_PEAK_BYTES] = usedBytes;
+    this.peakBytes(usedBytes);
     const elapsedMs = nowMs - f64[AT_MS];
     const isFirst = f64[AT_MS] === 0;
     const ringIndex = f64[AT_RING_INDEX];
@@ -80,7 +87,7 @@ export class ServerSamples {
   }
 
   totalExceededMs(nowMs: number): number {
-    return this.f64[AT_EXCEEDED_MS] + this.exceededMs(nowMs);
+    return this.marks.raise('exceededMs', () => this.f64[AT_EXCEEDED_MS] + this.exceededMs(nowMs));
   }
 
   private rate(index: number): number {
@@ -119,9 +126,9 @@ export class ServerSamples {
     return this.rate(5) === 0 ? 0 : Math.round((this.rate(6) * 1000) / this.rate(5));
   }
 
-  /** Returns the highest memory use so far. */
+  /** Records the current memory use, and returns the highest memory use so far. */
   peakBytes(usedBytesNow: number): number {
-    return Math.max(this.f64[AT_PEAK_BYTES], usedBytesNow);
+    return this.marks.raise('usedBytes', () => usedBytesNow);
   }
 
   /** Clears the rates, for CONFIG RESETSTAT. */

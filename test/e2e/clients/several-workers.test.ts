@@ -5,6 +5,8 @@ import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { untilRetired } from '../../support/worker-churn.ts';
+import { readCounters } from './all-counters.ts';
 
 const servers = new ServerGroup();
 let server: ServerProcess;
@@ -118,5 +120,52 @@ describe('a script that is restarted', () => {
     await restart("redis.call('GET', '{n}first')");
     await clients[0].must('EVAL', "redis.call('GET', '{n}second') redis.call('INCR', 'n')", 1, 'n');
     expect((await received(listener)).match(/\{n\}\w+/g)).toEqual(['{n}first', '{n}second']);
+  });
+});
+
+describe('counters', () => {
+  test('do not decrease when a script is rolled back after INFO has seen its counts', async () => {
+    // INFO in the script stands for INFO on another worker. A library's variables survive the restart.
+    const library = `#!lua name=counts
+      local seen
+      redis.register_function('counts', function()
+        if seen then return seen end
+        redis.call('SET', 'n', 1) redis.call('MGET', 'n', '{n}missing') redis.call('SET', 'n', 1, 'PXAT', 1)
+        seen = redis.call('INFO', 'everything')
+        redis.call('PUBLISH', 'channel', '')
+      end)`;
+    const FIELDS = /^(keyspace_hits|keyspace_misses|expired_keys|total_changes):\d+/gm;
+    await clients[0].must('FUNCTION', 'LOAD', library);
+    const seen = String(await clients[0].must('FCALL', 'counts', 1, 'n')).match(FIELDS);
+    expect(seen).toHaveLength(4);
+    expect(String(await clients[1].must('INFO', 'everything')).match(FIELDS)).toEqual(seen);
+  });
+
+  test('of INFO, LATENCY HISTOGRAM and /metrics do not decrease while workers and data change', async () => {
+    const changes = ['CONFIG SET workers 1', 'CONFIG SET workers 4', 'DEBUG SHUFFLE-CLIENTS', 'FLUSHALL ASYNC'];
+    changes.push('DEBUG RELOAD', 'CONFIG SET appendonly no', 'CONFIG SET appendonly yes', 'SCRIPT FLUSH');
+    const last = new Map<string, number>();
+    const decreases: string[] = [];
+    for (let round = 0; round < 3 * changes.length; round++) {
+      if (round % 3 === 1) await clients[0].must(...changes[(round - 1) / 3].split(' '));
+      await untilRetired(clients[0]);
+      const script = `redis.call('GET', KEYS[1]) redis.call('PUBLISH', 'channel', ${round})`;
+      const commands = Array.from({ length: 10 }, (_, key) => [
+        ['GET', key],
+        ['SET', key, 1, 'PX', 1],
+        ['INCR', `n${key}`],
+        ['EVAL', script, 1, key],
+      ]).flat();
+      const load = Promise.all(clients.slice(8).map((client) => client.pipeline(commands)));
+      for (const [name, value] of await readCounters(clients[round % 8], httpPort)) {
+        if (value < (last.get(name) ?? value))
+          decreases.push(`${name} in round ${round}: ${last.get(name)} to ${value}`);
+        last.set(name, value);
+      }
+      await load;
+    }
+    expect(decreases).toEqual([]);
+    for (const name of ['cmdstat_get.usec', 'redis_commands_latencies_usec_count{cmd="get"}'])
+      expect(last.get(name)).toBeGreaterThan(0);
   });
 });

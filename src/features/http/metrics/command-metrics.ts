@@ -25,9 +25,10 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
 
   const histogram = 'redis_commands_latencies_usec';
   metrics.begin(histogram, 'histogram', 'Calls of the command by duration in microseconds.');
-  for (const { name, ids, calls, micros } of used) {
-    const steps = latencyHistograms.cumulative(ids, calls);
+  for (const { name, ids, micros } of used) {
+    const steps = latencyHistograms.cumulative(ids, commandStats);
     if (steps.length === 0) continue;
+    const [, calls] = steps.at(-1)!;
     for (const [limit, count] of steps) metrics.sample(`${histogram}_bucket`, { cmd: name, le: limit }, count);
     metrics.sample(`${histogram}_bucket`, { cmd: name, le: '+Inf' }, calls);
     metrics.sample(`${histogram}_sum`, { cmd: name }, micros);

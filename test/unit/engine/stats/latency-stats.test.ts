@@ -29,16 +29,37 @@ describe('latency histograms', () => {
     histograms.add(0, 0.5, 1);
     histograms.add(0, 3, 2);
     histograms.add(0, 1000, 1);
-    expect(histograms.cumulative([0], 4)).toEqual([
+    expect(histograms.cumulative([0], { calls: () => 4 })).toEqual([
       [1, 1],
       [4, 3],
       [1024, 4],
     ]);
-    expect(histograms.cumulative([0], 400).at(-1)).toEqual([1024, 400]);
+    expect(histograms.cumulative([0], { calls: () => 400 }).at(-1)).toEqual([1024, 400]);
     histograms.reset();
-    expect(histograms.cumulative([0], 4)).toEqual([]);
+    expect(histograms.cumulative([0], { calls: () => 4 })).toEqual([]);
     histograms.add(0, 3, 1);
-    expect(histograms.cumulative([0], 1)).toEqual([[4, 1]]);
+    expect(histograms.cumulative([0], { calls: () => 1 })).toEqual([[4, 1]]);
+  });
+
+  it('report every call, and never take a call out of a bucket', () => {
+    const step = fc.tuple(fc.nat(5000), fc.constantFrom(1, 256), fc.nat(400));
+    fc.assert(
+      fc.property(fc.array(step), (steps) => {
+        const memory = createLatencyHistograms(1, 2);
+        let calls = 0;
+        let before = new Map<number, number>();
+        for (const [i, [micros, weight, untimed]] of steps.entries()) {
+          const thread = new LatencyHistograms(memory, i % 2);
+          thread.add(0, micros, weight);
+          calls += 1 + untimed;
+          const all = thread.cumulative([0], { calls: () => calls });
+          const now = new Map(all.map(([limit, count], k) => [limit, count - (all[k - 1]?.[1] ?? 0)]));
+          expect(all.at(-1)![1]).toBe(calls);
+          for (const [limit, count] of before) expect(now.get(limit)).toBeGreaterThanOrEqual(count);
+          before = now;
+        }
+      }),
+    );
   });
 });
 

@@ -25,6 +25,17 @@ describe('command statistics', () => {
     expect(b.stats(2)).toEqual({ calls: 0, micros: 0, rejected: 0, failed: 0 });
     expect(() => new CommandStats(memory, 2)).toThrow('thread 2');
   });
+
+  it('applies a new sample only to the calls since the last report', () => {
+    const memory = createCommandStats(1, 2);
+    const [a, b] = [new CommandStats(memory, 0), new CommandStats(memory, 1)];
+    a.called(0, false, 200);
+    a.timed(0, 50, false);
+    expect(a.stats(0).micros).toBe(10_000);
+    b.called(0, false, 10);
+    b.timed(0, 1, false);
+    expect(b.stats(0).micros).toBe(10_010);
+  });
 });
 
 describe('error statistics', () => {
@@ -90,6 +101,7 @@ describe('server samples', () => {
     expect(samples.outputBytesPerSecond()).toBe(0);
     expect(samples.peakBytes(10)).toBe(900);
     expect(samples.peakBytes(2000)).toBe(2000);
+    expect(samples.peakBytes(10)).toBe(2000);
     counters.reset('commandsProcessed');
     samples.sample(2700, counters, 0, 0);
     expect(samples.opsPerSecond()).toBe(Math.round((15 * 1000) / 16));
