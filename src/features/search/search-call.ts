@@ -88,7 +88,7 @@ export class SearchCall {
   }
 
   /**
-   * False if a flush, a database swap or a load has replaced keys that this call has read. With Raft, those keys may
+   * False if a flush, a database swap, a load or a rollback has replaced keys that this call has read. Those keys may
    * never have been committed.
    */
   get isCurrent(): boolean {

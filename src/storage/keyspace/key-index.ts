@@ -4,9 +4,9 @@
  * dequeues the names later and reads the current values.
  *
  *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors | progress |
- *            | Float64 for each memory rule: the bytes that the index has charged to it |
+ *            | last stamp | Float64 for each memory rule: the bytes that the index has charged to it |
  *   prefixes | count | where each ends, after the end of these words | their bytes, in ascending order |
- *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
+ *   entry    | hash | key bytes | next entry | stamp | key … |   in the table, and in a queue from `first` to `last`
  *
  * The arena is separate from the data arena, so snapshots and the undo of scripts copy none of it. Methods require the
  * shard's latch unless noted otherwise.
@@ -16,6 +16,9 @@
  *
  * Invariant 2: anything that would violate invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must
  *              then rescan all keys.
+ *
+ * Invariant 3: an undo counts as a change of the keys that the operation changed. Their entries carry the operation's
+ *              stamp, and are retained after they are dequeued, so that `undo` can enqueue exactly those keys again.
  */
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
@@ -41,9 +44,11 @@ const CURSOR_ROOT = 9;
  * key.
  */
 const PROGRESS = 10;
+const LAST_STAMP = 11;
+const MAX_STAMP = 2 ** 30;
 const WORDS = 12;
-const ENTRY = { hash: 0, keyBytes: 1, next: 2 } as const;
-const KEY_AT = 12;
+const ENTRY = { hash: 0, keyBytes: 1, next: 2, stamp: 3 } as const;
+const KEY_AT = 16;
 /**
  * The queue is limited to twice the number of keys plus this many names. Beyond that, rescanning all keys is cheaper.
  */
@@ -72,11 +77,6 @@ export class KeyIndex {
   /** The memory of the index. It counts towards maxmemory. */
   readonly arena: Arena;
   /**
-   * Set by the index when it reads keys. If the operation is then undone, the index is reset, because it may have read
-   * the undone changes.
-   */
-  hasReadKeys = false;
-  /**
    * A callback that removes a just-deleted key from the index, so that eviction observes the freed memory immediately.
    * The index sets the callback in each thread.
    */
@@ -84,6 +84,15 @@ export class KeyIndex {
   private readonly words: Int32Array;
   private readonly ruleBytes: Float64Array;
   private readonly table: HashTable;
+  // These fields describe this thread's operation since `beginUndoable`.
+  private isUndoable = false;
+  private wasReset = false;
+  private mutationsBefore = 0;
+  /** The stamp of the operation, or 0 until the operation changes a followed key. */
+  private stamp = 0;
+  /** The head of the list of dequeued entries that have the stamp, or 0. */
+  private retained = 0;
+  private discards: (() => void)[] | null = null;
 
   constructor(memory: KeyIndexMemory) {
     this.words = new Int32Array(memory.words, 0, WORDS);
@@ -114,7 +123,10 @@ export class KeyIndex {
     return this.words[TYPES] !== 0;
   }
 
-  /** The number of calls of `reset` that stopped change tracking. It may be read without the latch. */
+  /**
+   * Counts the events after which running queries must restart: a `reset` that stopped change tracking, and an `undo`
+   * of changes that the index had read. It may be read without the latch.
+   */
   get resets(): number {
     return this.words[RESETS];
   }
@@ -159,6 +171,7 @@ export class KeyIndex {
   /** Stops recording changes. Names that are already queued remain until they are dequeued. */
   reset(): void {
     const { words } = this;
+    this.wasReset = true;
     if (words[TYPES] === 0) return;
     this.arena.release(words[PREFIXES]);
     words[TYPES] = words[PREFIXES] = 0;
@@ -187,7 +200,10 @@ export class KeyIndex {
    */
   record(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
     const { arena, table, words } = this;
-    if (!this.hasPrefix(buf, start, end) || this.isUntouched(hash, buf, start, end)) return;
+    if (!this.hasPrefix(buf, start, end)) return;
+    if (this.isUndoable) this.stamp ||= words[LAST_STAMP] = (words[LAST_STAMP] % MAX_STAMP) + 1;
+    const waiting = this.findUntouched(hash, buf, start, end);
+    if (waiting !== 0) return this.setWord(waiting, ENTRY.stamp, this.stamp);
     const bytes = KEY_AT + end - start;
     if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
       return this.reset();
@@ -197,32 +213,40 @@ export class KeyIndex {
     i32[at + ENTRY.hash] = hash;
     i32[at + ENTRY.keyBytes] = end - start;
     i32[at + ENTRY.next] = 0;
+    i32[at + ENTRY.stamp] = this.stamp;
     copyInto(arena.buf[entry >>> SEGMENT_SHIFT], (at << 2) + KEY_AT, buf, start, end - start);
     table.insert((words[TABLE] ||= table.create()), hash, entry);
     const last = words[LAST];
     if (last === 0) words[FIRST] = entry;
-    else arena.i32[last >>> SEGMENT_SHIFT][((last & OFFSET_MASK) << 2) + ENTRY.next] = entry;
+    else this.setWord(last, ENTRY.next, entry);
     words[LAST] = entry;
     words[ADDED]++;
   }
 
   /** Returns true if the name is in the queue. */
   isPending(hash: number, buf: Buffer, start: number, end: number): boolean {
-    if (this.isUntouched(hash, buf, start, end)) return true;
+    if (this.findUntouched(hash, buf, start, end) !== 0) return true;
     if (this.words[PROGRESS] === 0) return false;
-    const first = this.first();
+    const first = this.keyOf(this.words[FIRST]);
     return first.end - first.start === end - start && equalBytes(first.buf, first.start, buf, start, end - start);
   }
 
-  /** Returns true if the name is in the queue and the index has not started to process it. */
-  private isUntouched(hash: number, buf: Buffer, start: number, end: number): boolean {
+  /** Returns the name's entry if it is in the queue and the index has not started to process it, otherwise 0. */
+  private findUntouched(hash: number, buf: Buffer, start: number, end: number): number {
     const { words } = this;
-    return words[FIRST] !== 0 && this.table.find(words[TABLE], hash, buf, start, end) !== 0;
+    return words[FIRST] === 0 ? 0 : this.table.find(words[TABLE], hash, buf, start, end);
   }
 
-  private first(): QueuedKey {
+  private word(entry: number, at: number): number {
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + at];
+  }
+
+  private setWord(entry: number, at: number, value: number): void {
+    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + at] = value;
+  }
+
+  private keyOf(entry: number): QueuedKey {
     const { arena } = this;
-    const entry = this.words[FIRST];
     const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     const start = (at << 2) + KEY_AT;
@@ -242,16 +266,68 @@ export class KeyIndex {
   takeSome(visit: (key: QueuedKey, progress: number) => number | null): void {
     const { arena, words } = this;
     const entry = words[FIRST];
-    const key = this.first();
+    const key = this.keyOf(entry);
     if (words[PROGRESS] === 0) this.table.remove(words[TABLE], key.hash, entry);
     words[PROGRESS] ||= 1;
     const progress = visit(key, words[PROGRESS] - 1);
     words[PROGRESS] = progress === null ? 0 : progress + 1;
     if (progress !== null) return;
-    words[FIRST] = arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + ENTRY.next];
+    words[FIRST] = this.word(entry, ENTRY.next);
     if (words[FIRST] === 0) words[LAST] = 0;
     words[TAKEN]++;
-    arena.release(entry);
+    if (!this.hasStamp(entry)) return arena.release(entry);
+    this.setWord(entry, ENTRY.next, this.retained);
+    this.retained = entry;
+  }
+
+  private hasStamp(entry: number): boolean {
+    return this.stamp !== 0 && this.word(entry, ENTRY.stamp) === this.stamp;
+  }
+
+  /**
+   * Begins an operation that can be undone. `keep` or `undo` must follow before the latch is released. `mutations` is
+   * the current `Arena.mutations` of the shard's data.
+   */
+  beginUndoable(mutations: number): void {
+    this.isUndoable = true;
+    this.wasReset = false;
+    this.mutationsBefore = mutations;
+  }
+
+  /**
+   * Call it for a structure whose keys have been followed only from now on. If the operation has already changed data,
+   * those changes may not be in the queue, so `undo` calls `discard`. For `mutations`, see `beginUndoable`.
+   */
+  discardOnUndo(mutations: number, discard: () => void): void {
+    if (this.isUndoable && mutations !== this.mutationsBefore) (this.discards ??= []).push(discard);
+  }
+
+  /** Ends the operation, and frees the retained entries. */
+  keep(): void {
+    for (let entry = this.retained; entry !== 0; entry = this.retained) {
+      this.retained = this.word(entry, ENTRY.next);
+      this.arena.release(entry);
+    }
+    this.isUndoable = false;
+    this.stamp = 0;
+    this.discards = null;
+  }
+
+  /** Ends an operation that was undone, and enqueues its keys that the index has read. For `keys`, see `record`. */
+  undo(keys: number): void {
+    const { words } = this;
+    // Undoing a flush or a swap replaces all keys again.
+    if (this.wasReset) this.reset();
+    for (const discard of this.discards ?? []) discard();
+    if (words[PROGRESS] !== 0 && this.hasStamp(words[FIRST])) this.requeue(words[FIRST], keys);
+    for (let entry = this.retained; entry !== 0; entry = this.word(entry, ENTRY.next)) this.requeue(entry, keys);
+    this.keep();
+  }
+
+  private requeue(entry: number, keys: number): void {
+    const { hash, buf, start, end } = this.keyOf(entry);
+    if (this.isFollowing) this.record(hash, buf, start, end, keys);
+    this.words[RESETS]++;
   }
 
   /** Frees the hash table if the queue is empty. This is cheap, because the table has shrunk as names were dequeued. */

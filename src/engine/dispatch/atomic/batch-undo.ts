@@ -47,8 +47,7 @@ export class BatchUndo {
     this.logs[shard].begin();
     this.ctx.spaces[shard].sizes.beginUndoable();
     this.oldRoots[shard].set(this.ctx.spaces[shard].roots);
-    const { index } = this.ctx.spaces[shard];
-    if (index !== null) index.hasReadKeys = false;
+    this.ctx.spaces[shard].index?.beginUndoable(this.ctx.spaces[shard].arena.mutations);
   }
 
   /** Makes the changes permanent. */
@@ -58,6 +57,7 @@ export class BatchUndo {
       const shard = this.batch.latched[i];
       this.logs[shard].keep();
       this.ctx.spaces[shard].sizes.keep();
+      this.ctx.spaces[shard].index?.keep();
     }
   }
 
@@ -69,8 +69,7 @@ export class BatchUndo {
       this.logs[shard].undo();
       ctx.spaces[shard].roots.set(this.oldRoots[shard]);
       ctx.spaces[shard].sizes.undo();
-      const { index } = ctx.spaces[shard];
-      if (index?.hasReadKeys === true) index.reset();
+      ctx.spaces[shard].index?.undo(ctx.spaces[shard].count(0));
     }
     ctx.scripting?.store.undoDefinitions();
     ctx.counters[COUNTER.expiredKeys] = this.expiredKeys;

@@ -94,7 +94,6 @@ export class ShardIndexes {
   syncWithCatalog(): void {
     const { keys, tools } = this;
     const catalog = (this.catalog = catalogOf(this.store));
-    keys.hasReadKeys = true;
     const isInLine =
       keys.root !== 0 &&
       keys.isFollowing &&
@@ -152,6 +151,7 @@ export class ShardIndexes {
       if (isKept) old.delete(id);
       if (part === 0) tools.setWord(root, ROOT.lacksParts, 1);
       else push(ROOT.parts, part);
+      if (part !== 0 && !isKept) keys.discardOnUndo(this.ks.arena.mutations, () => this.invalidate(part));
     }
     for (const part of old.values()) {
       // Refund the memory rules, unless a reset has already cleared all charges.
@@ -160,6 +160,13 @@ export class ShardIndexes {
     }
     tools.setWord(root, ROOT.mayBuild, 1);
     this.nextSerial();
+  }
+
+  /** Makes the next `syncWithCatalog` drop a partition, by giving the partition a unique id that no index has. */
+  private invalidate(part: number): void {
+    const { keys, tools } = this;
+    tools.setDouble(part, PART_F64.id, -tools.word(part, PART.serial));
+    tools.setDouble(keys.root, SIGNATURE, -1);
   }
 
   private nextSerial(): number {

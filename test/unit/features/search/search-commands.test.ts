@@ -1,6 +1,7 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { Dictionary } from '../../../../src/features/search/index/dictionary.ts';
+import { IndexPartition } from '../../../../src/features/search/index/index-part.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
@@ -343,6 +344,59 @@ test('an undo takes back what a query has seen, and restores the definitions', (
   server.line('FT.CREATE other SCHEMA a TAG');
   undo();
   expect([server.line('FT._LIST'), server.keys('red')]).toEqual([['i'], ['p:2', 'p:1']]);
+});
+
+test.each([
+  ['not built', [], 0],
+  ['behind', [], 0],
+  ['behind', ['HSET p:1 name green', 'DEL p:2', 'HSET p:9 name red'], 3],
+  ['current', ['HSET p:1 name green', 'FT.SEARCH i red', 'DEL p:1'], 1],
+  ['current', ['FT.CREATE other SCHEMA a TAG', 'FT.SEARCH other *'], 0],
+])('with an index that is %s, an undo of %j and a query reindexes %i keys', (state, lines, count) => {
+  const server = shop(1);
+  if (state !== 'not built') server.indexBytes();
+  for (let i = 10; i < 100; i++) server.line(`HSET p:${i} name filler`);
+  if (state === 'current') server.indexBytes();
+  const undo = server.beginUndoable();
+  for (const line of lines) server.line(line);
+  server.keys('red');
+  undo();
+  const reindex = vi.spyOn(IndexPartition.prototype, 'reindex');
+  onTestFinished(() => reindex.mockRestore());
+  expect([server.keys('red'), server.keys('green')]).toEqual([['p:2', 'p:1'], []]);
+  expect(reindex.mock.calls.length).toBe(count);
+});
+
+test.each(['DEL q:1', 'SWAPDB 0 1'])('an index that is created again does not show an undone %s', (line) => {
+  for (const isBuilt of [false, true]) {
+    const server = shop(1);
+    if (isBuilt) server.indexBytes();
+    const createAndSearch = () => {
+      server.line('FT.CREATE other PREFIX 1 q: SCHEMA name TEXT');
+      return server.line('FT.SEARCH other red NOCONTENT');
+    };
+    const undo = server.beginUndoable();
+    server.line(line);
+    expect(createAndSearch()).toEqual([0]);
+    undo();
+    expect(createAndSearch()).toEqual([1, 'q:1']);
+  }
+});
+
+test('a query that runs across an undo finds the restored documents', () => {
+  for (let undoStep = 1, hasUndone = true; hasUndone; undoStep++) {
+    const server = shop(1);
+    server.indexBytes();
+    hasUndone = false;
+    const reply = server.inSteps('FT.SEARCH i red NOCONTENT', (step) => {
+      if (step !== undoStep) return;
+      const undo = server.beginUndoable();
+      for (const line of ['MULTI', 'DEL p:1', 'FT.SEARCH i red', 'EXEC']) server.line(line);
+      undo();
+      hasUndone = true;
+    });
+    expect(reply).toEqual([2, 'p:2', 'p:1']);
+  }
 });
 
 test('without memory a query fails, and it works again when there is some', () => {

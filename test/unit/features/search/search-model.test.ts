@@ -17,6 +17,7 @@ function changeAndUndo(server: SearchServer, random: SeededChoice, isJson: boole
   for (let i = random.between(0, 5); i >= 0; i--) {
     const words = randomChange(random, isJson);
     if (words[0] !== 'EVAL') server.call(...words);
+    if (random.chance(1 / 4)) server.call(...anyQuery(random).words);
   }
   if (random.chance(1 / 2)) server.call(...anyQuery(random).words);
   undo();
