@@ -47,6 +47,10 @@ const LONG_RUNS: NamedRuns = {
     'crash recovery after kills and simulated power failures; takes hours',
     `CRASH_ROUNDS=50 CRASH_CUTS=100 POWER_ROUNDS=25 CRASH_PASSAGES=100 ${vitest('e2e/crash', 'unit/storage/files')}`,
   ],
+  'full-disks': [
+    'scripts and transactions on four workers, while the disk fills FULL_DISKS (500) times',
+    `FULL_DISKS=\${FULL_DISKS:-500} ${vitest('e2e/crash/full-disk-scripts')}`,
+  ],
   'directory-race': [
     'eight processes in different namespaces compete for one directory, while its owner is killed OWNER_KILLS (1,000) times',
     `OWNER_KILLS=\${OWNER_KILLS:-1000} ${vitest('e2e/directory/directory-race')}`,

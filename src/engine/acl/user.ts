@@ -92,6 +92,11 @@ export class User {
     if (errorText !== null) throw new Error(`the description of user ${this.name} is not valid: ${errorText.message}`);
   }
 
+  /** Returns a read-only copy. It can share the selectors, because `replace` and `revokeAll` create new selectors. */
+  snapshot(): User {
+    return Object.assign(Object.create(User.prototype), this);
+  }
+
   /** Removes all permissions and passwords, for example when the user is deleted. */
   revokeAll(): void {
     this.apply(['reset'], false);

@@ -368,11 +368,13 @@ export class Executor {
       !ctx.inScript &&
       !ctx.obeysUpstream &&
       ctx.build === null &&
-      this.memory.isRefusing(-this.large.privateBytes)
+      (this.isInQueuedExec
+        ? this.memory.isContainerFull(-this.large.privateBytes)
+        : this.memory.isRefusing(-this.large.privateBytes))
     ) {
       return this.refuse(ERR.OVER_MAXMEMORY);
     }
-    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysUpstream) {
+    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysUpstream && !this.isInQueuedExec) {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
@@ -391,6 +393,12 @@ export class Executor {
         return this.refuse(this.journals[shard]?.isChainFull === false ? ERR.OOM : ERR.JOURNAL_FULL);
     }
     return true;
+  }
+
+  /** True while EXEC runs queued commands, whose memory limits were checked before (rule "admitted as a whole"). */
+  private get isInQueuedExec(): boolean {
+    const { session } = this.ctx;
+    return session?.isExecuting === true && session.transactionBody === null;
   }
 
   /** Returns the bytes of a large command that go to one shard's journal, so that not every shard reserves all. */

@@ -41,18 +41,27 @@ export function refuseByRights(session: Session, command: CommandInfo, args: Arg
   return refuse(session, command, args, nextDatabase(session), NO_PERMISSION);
 }
 
+/** The users whose permissions apply to the commands that a script calls. */
+export type ScriptRights = Pick<Session, 'user' | 'scriptUser'>;
+
+/** Returns a copy of the permissions that later ACL changes do not affect. */
+export function snapshotRights({ user, scriptUser }: ScriptRights): ScriptRights {
+  return { user: user.snapshot(), scriptUser: scriptUser?.snapshot() ?? null };
+}
+
 /**
  * Like `refuseByRights`, for a command that a script calls. If another node relayed the script, that node cannot see
  * the call, so the permissions of the original user (`scriptUser`) are also checked here.
  */
 export function refuseInScript(
   session: Session,
+  { user, scriptUser }: ScriptRights,
   command: CommandInfo,
   args: Args,
   reports: DeferredReports,
 ): string | null {
-  const { user, scriptUser, db } = session;
-  const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT, reports);
+  const { db } = session;
+  const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT, reports, user);
   return error ?? (scriptUser === null ? null : refuse(session, command, args, db, IN_SCRIPT, reports, scriptUser));
 }
 

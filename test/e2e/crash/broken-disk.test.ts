@@ -1,5 +1,4 @@
 /** When the disk is full or fails to sync, writes are rejected, reads are served, and nothing acknowledged is lost. */
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -9,7 +8,7 @@ import { ReplyError } from '../../support/reply-reader.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { describeSkein } from './data-files.ts';
+import { describeSkein, limitFiles } from './data-files.ts';
 import { recordChecked, recordFaults } from './fault-tally.ts';
 
 const servers = new ServerGroup();
@@ -54,11 +53,6 @@ async function expectAll(server: ServerProcess, keys: readonly string[]): Promis
   const client = await server.connect();
   expect(await client.call('EXISTS', 'never written', ...keys)).toBe(keys.length);
   recordChecked(keys.length);
-}
-
-/** Limits the file size of the process, so that larger writes fail as on a full disk. */
-function limitFiles(server: ServerProcess, bytes: number | 'unlimited'): void {
-  execFileSync('prlimit', ['--pid', String(server.pid), `--fsize=${bytes}:unlimited`]);
 }
 
 describeSkein('a disk that', () => {

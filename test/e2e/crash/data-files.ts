@@ -1,5 +1,5 @@
 /** The append-only files of a server's data set, for tests that damage them. */
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -55,4 +55,9 @@ export function canMount(): boolean {
   rmSync(directory, { recursive: true, force: true });
   if (!mounted) process.stderr.write('no full disk, no read-only one: this machine lets us mount nothing\n');
   return mounted;
+}
+
+/** Limits the file size of the process, so that larger writes fail as on a full disk. */
+export function limitFiles(server: { pid: number }, bytes: number | 'unlimited'): void {
+  execFileSync('prlimit', ['--pid', String(server.pid), `--fsize=${bytes}:unlimited`]);
 }

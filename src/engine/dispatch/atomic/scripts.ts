@@ -11,6 +11,7 @@
  *              only with all latches.
  * Invariant 2: after `call` has returned false, the script calls no further command.
  * Invariant 3: as in EXEC, no command waits, and all commands see the same time.
+ * Invariant 4: after its first write, a script is not checked against the server's state (rule "admitted as a whole").
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -36,9 +37,10 @@ import { runNestedSessionCommand } from '../command-failures.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
-import { refuseInScript } from '../rights.ts';
+import { refuseInScript, type ScriptRights, snapshotRights } from '../rights.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';
+import type { ExecAdmission } from './exec-admission.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { ScriptLog } from './script-log.ts';
 
@@ -102,7 +104,7 @@ export class Scripts implements ScriptHost {
   /** Handles CLIENT ONCE and CLIENT SNAPSHOT. Null if these scripts are not run by clients. */
   private readonly modes: SessionModes | null;
   private readonly runtime: ScriptRuntime;
-  private readonly facts: GateFacts;
+  private readonly currentFacts: GateFacts;
   private readonly counters: Float64Array;
   private readonly calls: CallStatistics;
   private readonly scriptCalls: ScriptCalls;
@@ -123,6 +125,10 @@ export class Scripts implements ScriptHost {
   private session: Session | null = null;
   private called: ScriptCall | null = null;
   private calledArgs: Args | null = null;
+  /** The state in which the enclosing EXEC was admitted, or null if the current state applies. */
+  private admission: ExecAdmission | null = null;
+  /** A copy of the client's permissions, made before `whileRunning` can reload the ACL users. */
+  private rights: ScriptRights | null = null;
   /** True if the data may be stale, so that only commands with the flag `stale` may run. */
   private isStale = false;
   private undoable = false;
@@ -150,7 +156,7 @@ export class Scripts implements ScriptHost {
     this.atomicBatch = parts.atomicBatch;
     this.modes = parts.modes ?? null;
     this.runtime = parts.runtime;
-    this.facts = parts.facts;
+    this.currentFacts = parts.facts;
     this.counters = parts.counters;
     this.calls = parts.calls;
     this.scriptCalls = new ScriptCalls(parts.calls, parts.server);
@@ -168,6 +174,7 @@ export class Scripts implements ScriptHost {
     attempt: Attempt,
   ): ExecutionResult {
     this.isErrorCounted = false;
+    this.admission = null;
     const called = this.resolve(command, args);
     if (typeof called === 'string') {
       reply.error(called);
@@ -216,8 +223,15 @@ export class Scripts implements ScriptHost {
   }
 
   /** Runs a script inside EXEC, which already holds all latches. */
-  runInside(session: Session, command: Command, args: Args, reply: ReplyWriter): void {
-    this.isErrorCounted = false;
+  runInside(
+    session: Session,
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    admission: ExecAdmission | null = null,
+  ): void {
+    this.isErrorCounted = this.wrote = false;
+    this.admission = admission;
     const called = this.resolve(command, args);
     if (typeof called === 'string') return reply.error(called);
     this.undoable = false;
@@ -376,7 +390,7 @@ export class Scripts implements ScriptHost {
     session.db = db;
     session.isExecuting = isExecuting;
     session.parked = parked;
-    this.session = null;
+    this.session = this.rights = null;
     if (this.restart) return;
     this.isErrorCounted = engine.error.isCounted;
     if (this.reads) this.trackDeclared(called, args);
@@ -518,22 +532,25 @@ export class Scripts implements ScriptHost {
     if ((command.flagBits & FLAG.noscript) !== 0 && !this.runtime.store.isFree) return NOT_IN_SCRIPTS;
     if (command.isScript) return NOT_IN_SCRIPTS;
     const session = this.session!;
-    const denial = refuseInScript(session, command, args, this.calls.reports);
+    const denial = refuseInScript(session, this.rights ?? session, command, args, this.calls.reports);
     if (denial !== null) return denial;
     if (this.isStale && (command.flagBits & FLAG.stale) === 0) return STALE_COMMAND;
     const called = this.called!;
     // PUBLISH counts as a write, so that CLIENT PAUSE WRITE need not delay scripts that only read.
     const changes = command.isWrite || (command.flagBits & FLAG.may_replicate) !== 0;
     if (changes && !called.mayWrite) return NO_WRITES;
-    let flags = command.flagBits & (FLAG.write | FLAG.denyoom);
-    // After its first write, a script is no longer subject to maxmemory errors.
-    if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
+    if (this.wrote) return null;
+    const flags = command.flagBits & (called.ignoresMemory ? FLAG.write : FLAG.write | FLAG.denyoom);
     // A script from the master has already run there, so its writes must not be rejected.
     if (flags === 0 || this.executor.ctx.obeysUpstream) return null;
     const { ctx, memory } = this.executor;
     const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
     if (refusal !== null || (flags & FLAG.denyoom) === 0 || ctx.memoryRules === null) return refusal;
-    return memory.rules.refusal(command, args, this.session!.db);
+    return this.admission?.hasFullRule === false ? null : memory.rules.refusal(command, args, session.db);
+  }
+
+  private get facts(): GateFacts {
+    return this.admission ?? this.currentFacts;
   }
 
   /** Returns the state without BUSY_BITS: slow scripts of other threads do not stop a script that has its latches. */
@@ -554,6 +571,7 @@ export class Scripts implements ScriptHost {
     // No session means that a function library is being loaded. The script engine enforces that time limit itself.
     if (this.session === null) return true;
     this.calls.reports.enforceLimit();
+    this.rights ??= snapshotRights(this.session);
     this.whileRunning();
     return !this.runtime.store.isKilled(this.server.thread);
   }
@@ -583,7 +601,8 @@ export class Scripts implements ScriptHost {
   allows(args: Args): boolean | null {
     const command = this.executor.commands.lookup(args);
     if (command === null || command.isContainer) return null;
-    const users = [this.session?.user, this.session?.scriptUser ?? undefined];
+    const rights = this.rights ?? this.session;
+    const users = [rights?.user, rights?.scriptUser ?? undefined];
     // A library that is being loaded has no user.
     return users.every(
       (user) => user === undefined || findDryRunDenial(user, command, args, this.session!.db) === ALLOWED,

@@ -19,6 +19,7 @@ import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
 import { DONE, type ExecutionResult } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
+import { FLAG } from '../../api/spec/spec.ts';
 import type { Attempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
@@ -29,6 +30,7 @@ import type { ClientViews } from '../modes/client-views.ts';
 import { SessionModes } from '../modes/session-modes.ts';
 import { refuseInExec } from '../rights.ts';
 import { AtomicBatch } from './atomic-batch.ts';
+import { captureAdmission, type ExecAdmission } from './exec-admission.ts';
 import { InteractiveTransaction } from './interactive-transaction.ts';
 import type { Scripts } from './scripts.ts';
 import type { Watches } from './watches.ts';
@@ -200,7 +202,12 @@ export class Transactions {
     // The null reply reveals that a watched key has changed, so it must wait until that change is durable.
     if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
     watches.endLatched(session);
-    if (modes?.answers(reply)) {
+    const hasFullRule =
+      executor.ctx.memoryRules !== null && !executor.ctx.isRecord && executor.memory.rules.hasFullLimit();
+    const admission = transaction.runsScripts
+      ? captureAdmission(this.facts, gateBits, transaction.gateFlags(exec), hasFullRule)
+      : null;
+    if (modes?.answers(reply) || (hasFullRule && this.refusesByMemoryRule(session, transaction))) {
       atomicBatch.releaseLatches();
     } else if (broken || modes?.hasConflict()) {
       reply.nullArray();
@@ -208,7 +215,7 @@ export class Transactions {
       atomicBatch.end(reply, exec, mark);
     } else if (session.transactionBody !== null) {
       (this.interactive ??= this.createInteractive()).run(session, exec, reply, modes);
-    } else if (!this.runAll(session, transaction, guard)) {
+    } else if (!this.runAll(session, transaction, admission, guard)) {
       reply.rewind(mark);
       atomicBatch.abandon();
     } else {
@@ -237,8 +244,30 @@ export class Transactions {
     atomicBatch.collectMarked(transaction.shards);
   }
 
+  /** Replies with EXECABORT and returns true if a queued command adds data to a key whose memory rule is full. */
+  private refusesByMemoryRule(session: Session, transaction: Transaction): boolean {
+    const args = new Args();
+    let { db } = session;
+    let at = 0;
+    for (const command of transaction.commands.map(withHandlers)) {
+      at = transaction.load(at, args);
+      if (command.session !== null) db = databaseAfter(session, command, args, db);
+      if ((command.flagBits & FLAG.denyoom) === 0) continue;
+      const refusal = this.executor.memory.rules.refusal(command, args, db);
+      if (refusal === null) continue;
+      this.reply.error(execRefused(refusal));
+      return true;
+    }
+    return false;
+  }
+
   /** Returns false if the guard has undone the transaction. */
-  private runAll(session: Session, transaction: Transaction, guard: TransactionGuard | null): boolean {
+  private runAll(
+    session: Session,
+    transaction: Transaction,
+    admission: ExecAdmission | null,
+    guard: TransactionGuard | null,
+  ): boolean {
     const { executor, reply } = this;
     const { args } = this;
     const { commands } = transaction;
@@ -260,7 +289,7 @@ export class Transactions {
       const command = withHandlers(commands[i]);
       const rejection = transaction.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
-      const hasRun = rejection === undefined && this.runCommand(session, command, args, reply);
+      const hasRun = rejection === undefined && this.runCommand(session, command, args, reply, admission);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
@@ -289,7 +318,13 @@ export class Transactions {
   }
 
   /** Runs a queued command. Returns false if the client's ACL permissions no longer allow it. */
-  private runCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): boolean {
+  private runCommand(
+    session: Session,
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    admission: ExecAdmission | null = null,
+  ): boolean {
     const { atomicBatch, calls } = this;
     const start = reply.pos;
     const began = calls.beginCall(session, command, args, CALLER.exec);
@@ -297,7 +332,7 @@ export class Transactions {
     if (refusal !== null) {
       reply.error(refusal);
     } else if (command.isScript) {
-      this.scripts!.runInside(session, command, args, reply);
+      this.scripts!.runInside(session, command, args, reply, admission);
     } else if (command.session !== null) {
       runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands.

@@ -189,3 +189,22 @@ test('random writes: no rule exceeds its limit by more than one command needs', 
     { numRuns: 30 },
   );
 });
+
+test.each(['maxmemory', 'memory-rule'])(
+  'an EXEC that crosses %s completes, and the next is rejected whole',
+  (limit) => {
+    const server = withRules(limit === 'maxmemory' ? '' : 'queue:* 8mb noeviction');
+    if (limit === 'maxmemory') server.run('CONFIG', 'SET', 'maxmemory', '8mb');
+    const exec = (): string => {
+      server.run('MULTI');
+      server.run('INCR', 'other');
+      for (const key of ['queue:a', 'queue:b', 'queue:c']) server.run('SETRANGE', key, String(4 * MIB), 'x');
+      server.run('INCR', 'queue:n');
+      server.run('EVAL', "return redis.call('INCR', 'queue:n')", '0');
+      return server.run('EXEC');
+    };
+    expect(exec()).not.toContain('OOM');
+    expect(exec()).toMatch(/^-EXECABORT/);
+    expect([server.run('GET', 'other'), server.run('GET', 'queue:n')]).toEqual(['$1\r\n1\r\n', '$1\r\n2\r\n']);
+  },
+);
