@@ -40,8 +40,10 @@ export const SAVE = {
   /** Keys of the last RDB file that was loaded: added, and skipped because they had expired. */
   loadedKeys: 17,
   expiredKeys: 18,
+  /** 1 if the current snapshot must not wait for the readers of its pipe, but continue in `SavePipe.overflow`. */
+  overflows: 19,
   /** The first of MAX_WRITERS counters, one per writer thread, of the keys written so far in the current snapshot. */
-  keysDone: 19,
+  keysDone: 20,
 } as const;
 /** The maximum number of threads that write one snapshot. More threads would only wait for the disk. */
 export const MAX_WRITERS = 4;

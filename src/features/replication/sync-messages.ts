@@ -95,8 +95,8 @@ export interface WaitingReplica extends ReplicaRef {
 }
 
 /**
- * A step of a full synchronization. `cut` (the snapshot point) comes first, then `file` or `pipe`. `failed` can come at
- * any time.
+ * A step of a full synchronization. `cut` (the snapshot point) comes first, then `file` or `pipe`. A `file` after
+ * `pipe` contains the rest of the snapshot. `failed` can come at any time.
  */
 export type SyncStep =
   | { kind: 'cut'; id: string; offset: number; historyName: string; dialect: PeerDialectName }

@@ -85,6 +85,11 @@ export class BackgroundPace implements SnapshotPace {
     if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
   }
 
+  /** See SAVE.overflows. */
+  get mustOverflow(): boolean {
+    return this.saves[SAVE.overflows] !== 0;
+  }
+
   isSlow(): boolean {
     return this.saves[SAVE.keyDelayMicros] > 0;
   }

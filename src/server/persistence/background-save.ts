@@ -113,22 +113,29 @@ class SaveRun {
     return this.result;
   }
 
-  private writeFile({ shards, directory, workingName, finalName }: SaveFile): void {
-    const file = new RdbFileWriter(this.files, `${directory}/${workingName}`, rdbRightsIn(directory));
-    this.open = file;
-    this.write(shards, this.beginFile(shards, file));
+  private writeFile(target: SaveFile): void {
+    const file = this.openFile(target);
+    this.write(target.shards, this.beginFile(target.shards, file));
+    this.finishFile(file, target);
+  }
+
+  private openFile({ directory, workingName }: SaveFile): RdbFileWriter {
+    return (this.open = new RdbFileWriter(this.files, `${directory}/${workingName}`, rdbRightsIn(directory)));
+  }
+
+  private finishFile(file: RdbFileWriter, { directory, finalName }: SaveFile): void {
     file.finish(directory, `${directory}/${finalName}`);
     this.open = null;
     this.result.fileBytes = file.bytes;
   }
 
   private writePipe(target: SavePipe): void {
-    const sink = new PipeSink(target, this.access, this.pace);
+    const sink = new PipeSink(target, this.access, this.pace, (file) => this.openFile(file));
     this.pace.isHurried = true;
     const { shards, asCommands } = target;
     this.write(shards, asCommands ? new RestoreOutput(sink, this.task.packs) : this.beginFile(shards, sink));
-    sink.finish();
-    this.result.fileBytes = sink.bytes;
+    if (this.open === null) sink.finish();
+    else this.finishFile(this.open, target.overflow!);
   }
 
   private beginFile(shards: readonly number[], sink: RdbSink): RdbOutput {

@@ -28,6 +28,10 @@ export interface SavePipe {
   /** If true, a slow reader is dropped rather than making client writes wait for it. */
   dropsSlowReaders: boolean;
   /**
+   * If set, no reader is dropped. The rest of the snapshot is written to this file instead, and the pipe is not ended.
+   */
+  overflow?: SaveFile;
+  /**
    * If true, RESTORE commands are sent instead of an RDB file, for a slot migration. `SaveTask.roots` then refers to
    * the per-slot tables.
    */
@@ -87,6 +91,7 @@ export interface SaveResult {
   keys: number;
   /** The number of keys that were written without some attribute, because the dialect does not support it. */
   lossyKeys: number;
+  /** The number of bytes written to disk. For a pipe, this is the size of its overflow file, or 0 if there is none. */
   fileBytes: number;
   longestSliceMs: number;
   keptBytes: number;

@@ -57,3 +57,17 @@ test('a slow transfer to a replica ends when the log is too long, and the next o
   expect((await next.takeSnapshot()).isDiskless).toBe(false);
   next.socket.destroy();
 });
+
+test('a slow backup continues from a file when the log is too long', async () => {
+  await delaySaves(0);
+  await ask(node, 'CONFIG', 'SET', 'rdbcompression', 'no', 'raft-snapshot-after', '1gb');
+  await new NotedWrites(group).write(node, 300, 100_000);
+  const backup = new FakeReplica(node.port, 'rdb-only', '1');
+  backup.socket.pause();
+  await group.until('the transfer', async () => /current_save_keys_processed:[1-9]/.test(await persistence()));
+  await ask(node, 'CONFIG', 'SET', 'raft-snapshot-after', '1mb');
+  await new NotedWrites(group).write(node);
+  await expectSnapshot(0);
+  backup.socket.resume();
+  expect((await backup.takeSnapshot()).rdb.length).toBeGreaterThan(30_000_000);
+});

@@ -1,5 +1,5 @@
 /** Tests the exact bytes that a master sends, and how it handles slow, silent or misbehaving replicas. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -118,6 +118,27 @@ describe('a snapshot', () => {
     );
     await untilField('connected_slaves', /0/);
     expect((await new FakeReplica(master.port).takeSnapshot()).isDiskless).toBe(false);
+  });
+
+  test('for slow backups continues in a file, so that they complete and writes do not wait', async () => {
+    await start({ 'snapshot-memory': '1mb', 'repl-diskless-sync-delay': 1000, 'repl-diskless-sync-max-replicas': 2 });
+    await client.must('DEBUG', 'POPULATE', 3000, 'key', 10_000);
+    const digest = await client.must('DEBUG', 'DIGEST');
+    const backups = [0, 1].map(() => new FakeReplica(master.port, 'rdb-only', '1'));
+    backups[1].socket.pause();
+    await untilField('current_save_keys_processed', /[1-9]/);
+    await client.pipeline(
+      Array.from({ length: 3000 }, (_, i): Command => ['SETRANGE', `key:${i}`, 0, 'y'.repeat(9000)]),
+    );
+    const fast = await backups[0].takeSnapshot();
+    backups[1].socket.resume();
+    const { rdb, isDiskless } = await backups[1].takeSnapshot();
+    expect([isDiskless, rdb === fast.rdb]).toEqual([true, true]);
+    await waitUntil('no temporary file', () => !readdirSync(master.directory).some((name) => name.startsWith('temp')));
+    await master.kill();
+    writeFileSync(`${master.directory}/dump.rdb`, rdb, 'latin1');
+    const restored = await servers.add(await master.restart()).connect();
+    expect(await restored.must('DEBUG', 'DIGEST')).toBe(digest);
   });
 
   test('for a backup can contain only the functions, and starts no stream', async () => {

@@ -4,6 +4,7 @@
  *   snapshot point: under all latches the replicas get their offset ──► with Raft: wait for its commit ──► +FULLRESYNC
  *    ├──► to disk:   the background thread writes a file; more replicas can join ──► workers send it
  *    └──► diskless:  the background thread writes into a pipe, while workers send from it
+ *                     └──► a backup is too slow: the rest goes to an overflow file ──► workers send it after the pipe
  */
 import { BroadcastPipe, createPipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -74,6 +75,8 @@ export class FullSync {
   private readonly deps: FullSyncDeps;
   private readonly replicas: WaitingReplica[];
   private readonly isDiskless: boolean;
+  /** True for backups, which must not be dropped for being slow, because they do not retry as replicas do. */
+  private readonly mayOverflow: boolean;
   /** The snapshot's position in the replication stream, or null before the snapshot point. */
   private start: Extract<SyncStep, { kind: 'cut' }> | null = null;
   /** Returns whether Raft has committed the snapshot point. Null once it is committed, and without Raft. */
@@ -85,6 +88,7 @@ export class FullSync {
     this.deps = deps;
     this.replicas = replicas;
     this.isDiskless = isDiskless;
+    this.mayOverflow = replicas[0].options.isRdbOnly && !this.isDiskFull;
   }
 
   /**
@@ -111,13 +115,17 @@ export class FullSync {
   }
 
   /**
-   * Aborts a diskless transfer so that Raft can take a snapshot. Such a transfer would otherwise last as long as its
-   * slowest replica takes.
+   * Aborts a diskless transfer, or continues it in the overflow file, so that Raft can take a snapshot. Such a transfer
+   * would otherwise last as long as its slowest replica takes.
    */
   yieldToRaftSnapshot(): void {
     if (!this.isDiskless) return;
     this.wasTooSlow = true;
-    this.deps.saves[SAVE.stop] = 1;
+    this.deps.saves[this.mayOverflow && !this.isDiskFull ? SAVE.overflows : SAVE.stop] = 1;
+  }
+
+  private get isDiskFull(): boolean {
+    return this.deps.durabilityProvider()?.isDiskFull() === true;
   }
 
   /**
@@ -137,7 +145,7 @@ export class FullSync {
       if ('syscall' in error) return error.message;
       throw error;
     });
-    saves[SAVE.begunMs] = 0;
+    saves[SAVE.begunMs] = saves[SAVE.overflows] = 0;
     if (errorText === '') return;
     log.line('warning', `The snapshot for replicas is not complete: ${errorText}`);
     for (const replica of this.replicas) this.send(replica, { kind: 'failed', errorText });
@@ -145,8 +153,7 @@ export class FullSync {
 
   /** Takes the snapshot and passes it to the workers. Returns the error, or ''. */
   private async transfer(): Promise<string> {
-    if (!this.isDiskless && this.deps.durabilityProvider()?.isDiskFull())
-      return 'the disk is too full for a snapshot file';
+    if (!this.isDiskless && this.isDiskFull) return 'the disk is too full for a snapshot file';
     const cut = await this.deps.snapshots.cut(() => this.beginStream());
     if (cut === null) return this.deps.stream.isStandby ? NOT_LEADER : 'the data set is being loaded';
     const shards = cut.roots.map((_, shard) => shard);
@@ -215,10 +222,15 @@ export class FullSync {
   }
 
   private async throughFile(cut: Cut, shards: number[]): Promise<string> {
-    const { files } = this.deps;
     const file = this.fileOf(shards);
     const { errorText, fileBytes } = await this.write(cut, file);
-    if (errorText !== '') return errorText;
+    if (errorText === '') this.sendFile(file, fileBytes);
+    return errorText;
+  }
+
+  /** Passes a descriptor of the file to the worker of each replica, and removes the file's name. */
+  private sendFile(file: SaveFile, fileBytes: number): void {
+    const { files } = this.deps;
     const path = `${file.directory}/${file.finalName}`;
     try {
       for (const one of this.replicas)
@@ -226,7 +238,6 @@ export class FullSync {
     } finally {
       removeQuietly(files, path);
     }
-    return '';
   }
 
   private async throughPipe(cut: Cut, shards: number[]): Promise<string> {
@@ -237,7 +248,9 @@ export class FullSync {
     const workers = [...new Set(replicas.map(({ worker }) => worker))];
     const dropsSlowReaders = settings.number('repl-lag-limit') === 0;
     const timesFull = access.snapshotMemory.timesFull();
-    const { errorText } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders });
+    const overflow = this.mayOverflow ? this.fileOf(shards) : undefined;
+    const { errorText, fileBytes } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders, overflow });
+    if (overflow !== undefined && fileBytes > 0) this.sendFile(overflow, fileBytes);
     if (this.wasTooSlow && errorText === STOPPED) return YIELDED_TO_RAFT;
     const readers = new BroadcastPipe(pipe);
     const up = replicas.filter((_, reader) => !readers.isGone(reader)).length;

@@ -23,7 +23,7 @@ import type { PeerDialectName } from '../../../storage/keyspace/rdb/dialects.ts'
 import type { ReplicaFeedLink } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
 import { DurableHead, type DurableHeadDeps } from './durable-head.ts';
-import type { SnapshotSource } from './snapshot-sources.ts';
+import { PipeSource, type SnapshotSource } from './snapshot-sources.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 /** After this many chunks, the feed yields to the event loop so that other clients are served. */
@@ -130,8 +130,13 @@ export class ReplicaFeed implements ReplicaFeedLink {
     return supportsDialect ? ` ${dialect}${origin}` : '';
   }
 
+  /** Starts to send a snapshot, or continues a diskless transfer with its overflow file. */
   sendSnapshot(snapshot: SnapshotSource): void {
     const { log, host } = this.deps;
+    if (this.snapshot instanceof PipeSource) {
+      this.snapshot.continueWith(snapshot);
+      return this.continue();
+    }
     this.snapshot = snapshot;
     this.lines += snapshot.header;
     this.phase = 'snapshot';

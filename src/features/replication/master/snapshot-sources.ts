@@ -75,6 +75,7 @@ export class PipeSource implements SnapshotSource {
   isComplete = false;
   private readonly pipe: BroadcastPipe;
   private readonly reader: number;
+  private rest: SnapshotSource | null = null;
 
   constructor(pipe: PipeMemory, reader: number) {
     this.pipe = new BroadcastPipe(pipe);
@@ -84,17 +85,25 @@ export class PipeSource implements SnapshotSource {
   get errorText(): string {
     return this.pipe.isGone(this.reader)
       ? 'it reads its snapshot so slowly that writes would be blocked (snapshot-memory)'
-      : '';
+      : (this.rest?.errorText ?? '');
+  }
+
+  /** Takes ownership of `rest`, whose bytes follow those in the pipe. The pipe's writer must have finished. */
+  continueWith(rest: SnapshotSource): void {
+    this.rest = rest;
   }
 
   read(to: Buffer): number {
     const bytes = this.pipe.read(this.reader, to);
-    if (bytes !== PIPE.ended) return Math.max(bytes, 0);
+    if (bytes === 0 && this.rest !== null) {
+      if (!this.rest.isComplete) return this.rest.read(to);
+    } else if (bytes !== PIPE.ended) return Math.max(bytes, 0);
     this.isComplete = true;
     return to.write(this.mark, 'latin1');
   }
 
   close(): void {
+    this.rest?.close();
     if (!this.isComplete) this.pipe.remove(this.reader);
   }
 }
