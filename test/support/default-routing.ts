@@ -15,7 +15,7 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 const BETWEEN_WORKERS = [
   /\/e2e\/(checkers|crash|faults|fuzz|soak|versions)\//,
   /\/clients\/(blocking|cache-after-write|client-limits|hot-keys|pause-and-slowlog|pubsub|reply-limits|scripts)\./,
-  /\/clients\/(stale-cache|users-over-threads)\./,
+  /\/clients\/(disconnects|stale-cache|users-over-threads)\./,
   /\/server\/(busy-scripts|connection-routing|memory-rule-changes|process-end|socket-passage|stuck-threads)\./,
   /\/server\/(tls-settings|worker-pool)\./,
   /\/raft\/(deposed-leader|random-entries|relayed-commands|uncommitted-stream)\./,

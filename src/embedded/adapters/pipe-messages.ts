@@ -17,8 +17,11 @@ export const CREDIT_BYTES = WINDOW_BYTES / 2;
 /** The receiver takes ownership of `bytes`. After `close`, the sender neither sends nor accepts any message. */
 export type ToClient = { kind: 'bytes'; bytes: Uint8Array } | { kind: 'credit'; bytes: number } | { kind: 'close' };
 
-/** `end` is a half-close: the client sends nothing more, but still reads. */
-export type ToServer = ToClient | { kind: 'end' };
+/**
+ * `end` is a half-close: the client sends nothing more, but still reads. After `close`, the commands that were sent
+ * still run, as for a socket. `cancel` closes the connection and discards them.
+ */
+export type ToServer = ToClient | { kind: 'end' } | { kind: 'cancel' };
 
 /** The client's handle for sending messages to the server. */
 export interface ServerLink {

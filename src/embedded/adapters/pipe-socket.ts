@@ -78,7 +78,11 @@ export class PipeSocket extends LocalSocket {
       this.worker.pushes.catchUp();
     } else if (message.kind === 'credit') this.addCredit(message.bytes);
     else if (message.kind === 'end') connection.onEnd();
-    else connection.close();
+    else if (message.kind === 'cancel') connection.close();
+    else {
+      this.destroy();
+      connection.onClose();
+    }
   }
 
   override readNow(buf: Buffer): number {

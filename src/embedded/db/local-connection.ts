@@ -33,7 +33,7 @@ class LocalStream implements ByteStream {
   }
 
   destroy(): void {
-    this.send({ kind: 'close' });
+    this.send({ kind: 'cancel' });
   }
 
   readonly deliver = (): void => {

@@ -246,7 +246,7 @@ export class Dispatcher {
       const refusal = refuseByState(command, this.facts, waitsForPlacement ? withoutRoleBits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
-        this.paused.add(session, args, bits);
+        this.paused.add(session, args, this.flagsOf(command, args), bits);
         return PARKED;
       }
     }
@@ -424,7 +424,7 @@ export class Dispatcher {
     const refusal = refuseByFlags(flags, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     if (isPaused(flags, bits)) {
-      this.paused.add(session, args, bits);
+      this.paused.add(session, args, flags, bits);
       return PARKED;
     }
     if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForPlacement);
@@ -552,6 +552,7 @@ export class Dispatcher {
     this.server.users.sync();
     if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);
     else if (kind === MESSAGE.served) this.blocked.deliver(decodeServed(this.transport.worker, buf, start, end));
+    else if (kind === MESSAGE.returned) this.waiting.addReturned(decodeForward(buf, start, end));
     else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);
   };
 
@@ -570,6 +571,6 @@ export class Dispatcher {
     reply.resp = resp;
     reply.max = max;
     if (outcome === ANSWERED) this.replies.complete(session, start);
-    else if (session.blocked !== null) session.peer?.waits();
+    else if (session.isBlocked) session.peer?.waits();
   };
 }

@@ -9,7 +9,7 @@
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { Args } from '../../resp/args.ts';
-import { BUSY_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { BUSY_BITS, PAUSE_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import { busyError, ERR } from '../api/errors.ts';
 import { closeAsAttack, isHttpRequest } from '../api/session/http-request.ts';
@@ -232,6 +232,17 @@ export function isPaused(flagBits: number, bits: number): boolean {
   if ((flagBits & FLAG.may_replicate) === 0) return false;
   // Exhausted snapshot memory delays scripts, because they may write, but not PUBLISH.
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;
+}
+
+const BLOCKING_WRITE = FLAG.blocking | FLAG.write;
+
+/**
+ * Returns true if a command that has to wait before it starts is discarded when its client disconnects. As in Redis,
+ * this applies to a command that a client pause delays. It also applies to BLPOP and similar commands in every wait,
+ * because their element would be lost (rule "a disconnect cancels only blocked commands").
+ */
+export function isPostponed(flagBits: number, bits: number): boolean {
+  return isPaused(flagBits, bits & PAUSE_BITS) || (flagBits & BLOCKING_WRITE) === BLOCKING_WRITE;
 }
 
 // ---- eligibility for the other execution paths

@@ -168,12 +168,12 @@ export class HttpClient implements ReplySink {
     setImmediate(() => this.isClosed || this.answer(next));
   }
 
-  /** Releases the reserved memory and closes the session. Call it when the HTTP connection has closed. */
+  /** Releases the reserved memory and ends the session. Call it when the HTTP connection has closed. */
   close(): void {
     this.isClosed = true;
     this.waiting = null;
     this.account.release(this.account.bytes);
-    this.closeSession();
+    this.connection?.onClose();
   }
 
   // ---- the session

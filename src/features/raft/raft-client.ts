@@ -78,6 +78,10 @@ export class RaftClient extends ClientState {
     this.relayed!.failLast(error);
   }
 
+  override endInput(): void {
+    this.relayed!.endInput();
+  }
+
   override onOutputSent(): void {
     this.relayed?.onOutputSent();
   }

@@ -20,6 +20,8 @@ export interface Relayed {
   endWatch(): void;
   /** Sends a final error after the outstanding replies. */
   failLast(error: string): void;
+  /** See ClientState. */
+  endInput(): void;
   /** Runs when output has been sent to the client. */
   onOutputSent(): void;
   /** Closes the client's links. */

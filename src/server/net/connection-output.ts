@@ -21,6 +21,7 @@ import type { ClientSocket } from './transport.ts';
 const PAUSE_BYTES = 1 << 20;
 const MIN_SHOWN_BYTES = 8 * 1024;
 const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: Number.POSITIVE_INFINITY, softMs: 0 };
+const NULL_WRITER: OutputWriter = { pendingBytes: 0, unsentBytes: 0, write: () => true, sweep() {}, end() {} };
 
 export interface OutputOwner {
   readonly session: Session;
@@ -45,7 +46,7 @@ export class ConnectionOutput implements OutputSink {
   closed = false;
   readonly pushes = new PendingPushes();
   private readonly owner: OutputOwner;
-  private readonly writer: OutputWriter;
+  private writer: OutputWriter;
   private readonly counters: Float64Array;
   private readonly clientRecords: ClientRecords;
   private readonly limits: ConnectionLimits;
@@ -149,6 +150,11 @@ export class ConnectionOutput implements OutputSink {
   /** Lets the writer check for a lost write. Called every second. */
   sweep(): void {
     this.writer.sweep();
+  }
+
+  /** Discards the pending output and all later output. Call it when the socket has closed. */
+  discard(): void {
+    this.writer = NULL_WRITER;
   }
 
   /** Closes the socket. All output must have been sent. */

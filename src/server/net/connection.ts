@@ -47,6 +47,12 @@ import { UnparsedInput } from './unparsed-input.ts';
 /** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
 const COMMANDS_PER_CLOCK = 64;
 
+/**
+ * A parked connection keeps reading until it holds this much input. Bytes that stay in the kernel can be lost when the
+ * client resets the connection.
+ */
+const READ_AHEAD_BYTES = 64 * 1024;
+
 /** The value of `destination` while no move is requested. */
 const NO_DESTINATION = -2;
 
@@ -60,7 +66,7 @@ export class Connection implements Peer, OutputOwner {
   readonly output: ConnectionOutput;
   /** True if the connection closes as soon as its output has been sent. */
   private ending = false;
-  /** True once the client has closed its sending side (EOF). */
+  /** True once the client has closed its sending side (EOF), or the socket has closed. */
   private inputEnded = false;
   private resuming = false;
   private resumeScheduled = false;
@@ -166,7 +172,9 @@ export class Connection implements Peer, OutputOwner {
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
     const { session } = this;
-    if (session.isBlocked) return true;
+    // A local socket reports a disconnect without being read, so backpressure still applies to a postponed command.
+    if (session.isBlocked && !(session.isPostponed && this.isLocal)) return true;
+    if (session.parked && this.input.bytes + this.parkedBytes < READ_AHEAD_BYTES) return true;
     // Replies proxied from another node are stalled until the client reads, so keep reading its input.
     if (session.parked) return session.isProxied && this.output.pendingBytes > 0;
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
@@ -636,10 +644,25 @@ export class Connection implements Peer, OutputOwner {
     this.endIfDone();
   }
 
+  /** Called when the socket has closed or failed. The commands that were received still run, without replies. */
+  onClose(): void {
+    if (this.closed) return;
+    this.output.discard();
+    this.onEnd();
+    this.onOutputSent();
+  }
+
+  /** Ends the connection if no further command will run (rule "a disconnect cancels only blocked commands"). */
   private endIfDone(): void {
-    // As in Redis, a blocked client that disconnects is not served.
-    if (this.inputEnded && this.session.isBlocked) return this.close();
-    if (this.ending || (this.inputEnded && !this.session.parked && !this.hasBacklog)) this.endAfterOutput();
+    if (this.ending) return this.endAfterOutput();
+    if (!this.inputEnded) return;
+    const { isBlocked, parked, busyState, blocked, server } = this.session;
+    // If another thread has already served the client, wait for the reply: a half-closed client still reads it.
+    if (blocked !== null && !server.blocked.cancel(blocked)) return;
+    if (isBlocked && busyState === undefined) return this.close();
+    if (!isBlocked && (parked || this.hasBacklog)) return;
+    busyState?.endInput();
+    this.endAfterOutput();
   }
 
   /**
@@ -650,7 +673,7 @@ export class Connection implements Peer, OutputOwner {
     this.ending = true;
     this.socket.flush();
     if (this.closed || this.owesOutput || this.output.pendingBytes > 0) return;
-    this.onClose();
+    this.unregister();
     this.output.end();
   }
 
@@ -658,7 +681,7 @@ export class Connection implements Peer, OutputOwner {
   close(): void {
     // Unregister first, so that CLIENT LIST no longer shows the client by the time the client sees the connection
     // close.
-    this.onClose();
+    this.unregister();
     this.socket.destroy();
   }
 
@@ -667,7 +690,7 @@ export class Connection implements Peer, OutputOwner {
     this.socket.destroy();
   }
 
-  onClose(): void {
+  private unregister(): void {
     if (this.closed) return;
     this.output.closed = true;
     this.session.peer = null;

@@ -98,14 +98,16 @@ export function adoptSocket(
   adopted.resume();
 }
 
-/** Calls `sink.onClose` when the socket has closed, including after an error. */
+/** Calls `sink.onClose` when the socket has closed or failed, possibly twice. */
 export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sink: ByteSink): void {
-  socket.on(
-    'close',
-    host.guard(() => sink.onClose(), undefined),
-  );
-  // Socket errors are connection resets and broken pipes. A 'close' event follows.
-  socket.on('error', () => socket.destroy());
+  const onClose = host.guard(() => sink.onClose(), undefined);
+  socket.on('close', onClose);
+  // Socket errors are connection resets and broken pipes. The 'close' event follows only at the end of the event loop
+  // iteration, and until then a blocked client could still be served an element.
+  socket.on('error', () => {
+    socket.destroy();
+    onClose();
+  });
 }
 
 const TRIAL_TIMEOUT_MS = 10_000;

@@ -6,8 +6,10 @@
  *            completes.
  */
 import type { Socket } from 'node:net';
+import { getSystemErrorName } from 'node:util';
 import {
   detectWriteApi,
+  discardWritesAfter,
   type WriteHandle,
   type WriteRequest,
   writeDirectly,
@@ -25,6 +27,11 @@ const CACHED_VIEWS = 256;
  */
 const MAX_UNFINISHED_WRITES = 16;
 const QUEUED_WRITE_BYTES = 256 * 1024;
+/**
+ * The errors of a write to a client that has disconnected. The socket then stays open until a read reports the
+ * disconnect, because the kernel may still hold commands that the client has sent.
+ */
+const DISCONNECT_CODES = ['EPIPE', 'ECONNRESET'];
 
 let cachedBuf: Buffer | null = null;
 /** The cached views, indexed by the start of the range in steps of 16 bytes. */
@@ -70,6 +77,7 @@ export class SocketWriter {
     this.socket = socket;
     this.onDrain = onDrain;
     this.handle = writeHandleOf(socket);
+    discardWritesAfter(socket, DISCONNECT_CODES);
   }
 
   /**
@@ -113,11 +121,15 @@ export class SocketWriter {
     const outcome = writeDirectly(handle, bytes);
     if (outcome === 0) return true;
     if (typeof outcome === 'number') {
-      socket.destroy();
+      this.fail(outcome);
       return true;
     }
     this.trackWrite(outcome, bytes);
     return false;
+  }
+
+  private fail(errno: number): void {
+    if (!DISCONNECT_CODES.includes(getSystemErrorName(errno))) this.socket.destroy();
   }
 
   /** Tracks an asynchronous write: counts its bytes as pending, and keeps them referenced until it completes. */
@@ -127,7 +139,7 @@ export class SocketWriter {
     request.buffer = bytes;
     request.oncomplete = (status) => {
       request.buffer = null;
-      if (status < 0) this.socket.destroy();
+      if (status < 0) this.fail(status);
       this.endWrite(bytes.length);
     };
     if (typeof request.writeStatus === 'number') request.oncomplete(request.writeStatus);

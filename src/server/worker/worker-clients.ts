@@ -104,6 +104,10 @@ export class WorkerClients {
       session,
       run: (buf, start, end) => void connection.onBytes(buf, start, end),
       taken: (bytes) => local.taken(bytes),
+      onClose: () => {
+        local.destroy();
+        connection.onClose();
+      },
       close: () => connection.close(),
     };
   }

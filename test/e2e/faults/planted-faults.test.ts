@@ -91,8 +91,8 @@ const ANSWERED_TOO_EARLY: Plant[] = [
   },
   {
     file: FORWARDS,
-    text: 'return true;',
-    replacement: 'if (early) { session.parked = false; this.deps.reply.ok(); } return true;',
+    text: 'session, tracks, args));',
+    replacement: 'session, tracks, args)); if (early) { session.parked = false; this.deps.reply.ok(); }',
   },
   {
     file: DISPATCHER,

@@ -60,6 +60,12 @@ export abstract class ClientState {
   /** Sends a final error after the outstanding replies. Called only while `isBusy` is true. */
   failLast(_error: string): void {}
 
+  /**
+   * Passes the end of the client's input on to the other node, and discards a parked command. Called only while
+   * `isBusy` is true.
+   */
+  endInput(): void {}
+
   /** Runs when output has been sent to the client. */
   onOutputSent(): void {}
 

@@ -94,7 +94,7 @@ export interface Peer extends PushPeer {
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
   /**
-   * Signals that the parked command is blocked (as in BLPOP), so the connection must keep detecting a client
+   * Signals that the parked command is blocked (`Session.isBlocked`), so the connection must keep detecting a client
    * disconnect.
    */
   waits(): void;
@@ -177,6 +177,8 @@ export class Session implements Listener {
   stateList = NO_STATES;
   /** True while the reply to the current command is pending. No other command of this client runs until then. */
   parked = false;
+  /** The argument of the last call of `park`. */
+  private wasPostponed = false;
   subscriptions: Subscriptions | null = null;
   isSubscriber = false;
   isMonitor = false;
@@ -292,9 +294,18 @@ export class Session implements Listener {
     return this.stateList.length === 0 ? undefined : this.stateList.find((state) => state.isBusy);
   }
 
-  /** True if the client's command is blocked, on this node or on another node. */
+  /** See `park`. */
+  get isPostponed(): boolean {
+    return this.parked && this.wasPostponed;
+  }
+
+  /**
+   * True if the client's command is blocked or postponed, on this node or on another node. Such a command is discarded
+   * if the client disconnects (rule "a disconnect cancels only blocked commands").
+   */
   get isBlocked(): boolean {
-    return this.blocked !== null || (this.stateList.length > 0 && this.stateList.some((state) => state.isBlocked));
+    if (this.blocked !== null || this.isPostponed) return true;
+    return this.stateList.length > 0 && this.stateList.some((state) => state.isBlocked);
   }
 
   /** True if the `timeout` setting may close this connection when it is idle. */
@@ -330,8 +341,10 @@ export class Session implements Listener {
     return commands;
   }
 
-  park(): void {
+  /** Marks the reply as pending. A postponed command (see `isPostponed` in gate.ts) counts as blocked. */
+  park(isPostponed = false): void {
     this.parked = true;
+    this.wasPostponed = isPostponed;
   }
 
   /** See Listener. */

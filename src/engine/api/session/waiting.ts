@@ -82,6 +82,8 @@ export interface WaitingClients {
   endCount(): number;
   /** Cancels the client's blocked command without a reply. Called on RESET and when the connection closes. */
   leave(session: Session): void;
+  /** Unblocks a client without a reply. Returns false, and does nothing, if a thread has already served the client. */
+  cancel(blocked: BlockedCommand): boolean;
 }
 
 /** One watched key: its shard, and the watch in the shard's interest table. */

@@ -17,6 +17,7 @@ import type { CommandReplies } from '../replies/command-replies.ts';
 import {
   encodeForward,
   encodeReply,
+  type Forward,
   forwardMessageBytes,
   MESSAGE,
   replyBytesStart,
@@ -84,15 +85,31 @@ export class ForwardedCommands {
     return true;
   }
 
-  /** Handles a REPLY: the client gets it as if the command had run here. */
-  onReply(buf: Buffer, start: number, end: number): void {
-    const { executor, reply, replies } = this.deps;
-    const request = buf.readUInt32LE(start);
+  /** Ends a request that was answered or returned. Returns its session, or null if the connection has closed. */
+  endRequest(request: number): Session | null {
     const session = this.sessions[request];
     this.sessions[request] = null;
     this.freeRequests.push(request);
-    executor.latching.endWait(this.waitBeganMs[request]);
-    if (session === null || session.peer === null) return;
+    this.deps.executor.latching.endWait(this.waitBeganMs[request]);
+    return session === null || session.peer === null ? null : session;
+  }
+
+  /**
+   * Returns a command that has not run to `worker`, which forwarded it. Returns false if there is no memory for the
+   * message.
+   */
+  sendBack(worker: number, command: Command, message: Omit<Forward, 'rowId'>): boolean {
+    const { request, tracks, args } = message;
+    if (!canAllocateBuffers(COPIES_PER_MESSAGE * forwardMessageBytes(args))) return false;
+    this.deps.transport.send(worker, MESSAGE.returned, encodeForward(request, command.id, message, tracks, args));
+    return true;
+  }
+
+  /** Handles a REPLY: the client gets it as if the command had run here. */
+  onReply(buf: Buffer, start: number, end: number): void {
+    const { executor, reply, replies } = this.deps;
+    const session = this.endRequest(buf.readUInt32LE(start));
+    if (session === null) return;
     const command = executor.commands.byId[session.lastCommand];
     for (let i = replyShards(buf, start) - 1; i >= 0; i--)
       executor.batch.touch(replyShard(buf, start, i), replyPosition(buf, start, i));

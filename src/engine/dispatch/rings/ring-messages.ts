@@ -3,6 +3,7 @@
  *
  *   FORWARD   u32 request | u32 command id | u32 db | u32 flags (bits 0..1 RESP version, bit 2 no-touch, bit 3 tracked reads)
  *             u32 argc | i32 client record | u32 lengths[argc] | bytes
+ *   RETURNED  the same as FORWARD. The command has not run, and the client's worker is responsible for it again
  *   REPLY     u32 request | u32 count, bit 31: the command changed data | count × (u32 shard | f64 position) | reply bytes for the client
  *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count, bit 31 as above
  *             f64 ms that the command ran | u32 shards[count] | reply bytes
@@ -17,7 +18,7 @@
  */
 import { Args } from '../../../resp/args.ts';
 
-export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
+export const MESSAGE = { forward: 1, reply: 2, served: 3, returned: 4 } as const;
 /**
  * How a client was unblocked: `reply` if its command ran, `timeout` or `error` for the two modes of CLIENT UNBLOCK, and
  * `again` if its command must be run again.

@@ -325,12 +325,20 @@ export class BlockedClients implements WaitingClients {
   /** Unblocks a client without sending a reply, on RESET or disconnect. */
   leave(session: Session): void {
     const { blocked } = session;
-    if (blocked === null) return;
-    session.blocked = null;
+    if (blocked !== null && !this.cancel(blocked)) this.detach(blocked);
+  }
+
+  cancel(blocked: BlockedCommand): boolean {
+    if (!this.claim(blocked)) return false;
+    this.detach(blocked);
+    this.forget(blocked);
+    return true;
+  }
+
+  private detach(blocked: BlockedCommand): void {
+    blocked.session.blocked = null;
     this.deadlines.remove(blocked);
     this.awaitingJournals.delete(blocked);
-    if (!this.claim(blocked)) return;
-    this.forget(blocked);
   }
 
   private forget(blocked: BlockedCommand): void {

@@ -9,6 +9,7 @@ import { STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Session } from '../../api/session/session.ts';
 import { CLIENT_FLAG } from '../../stats/client-records.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
+import { isPostponed } from '../gate.ts';
 
 interface Paused {
   session: Session;
@@ -29,9 +30,9 @@ export class PausedCommands {
     this.counters = counters;
   }
 
-  /** Parks the session and copies the arguments. `bits` is the state of the server. */
-  add(session: Session, args: Args, bits: number): void {
-    session.park();
+  /** Parks the session and copies the arguments. `flags` are the command's, and `bits` is the server's state. */
+  add(session: Session, args: Args, flags: number, bits: number): void {
+    session.park(isPostponed(flags, bits));
     session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);
     this.list.push({ session, args: args.copyOwned(), bits: bits & WAIT_BITS });
     if ((bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.throttledWrites]++;

@@ -30,7 +30,7 @@ import type { CallStatistics } from '../call-statistics.ts';
 import { NO_LATCH_WAIT } from '../command-latches.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
-import { type GateFacts, isPaused, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
+import { type GateFacts, isPaused, isPostponed, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
 import { usesKeys } from '../modes/session-modes.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
@@ -132,7 +132,16 @@ export class WaitingCommands {
    * tracked.
    */
   add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
-    const ownArgs = this.copyArguments(args);
+    this.enqueue(session, command, this.copyArguments(args), tracks);
+  }
+
+  /** Takes back a command that this worker has forwarded, see `keepsWaiting`. */
+  addReturned({ request, rowId, args, tracks }: Forward): void {
+    const session = this.deps.forwarded.endRequest(request);
+    if (session !== null) this.enqueue(session, this.deps.executor.commands.byId[rowId], args, tracks);
+  }
+
+  private enqueue(session: Session, command: Command, ownArgs: Args, tracks: boolean): void {
     session.park();
     this.items.push({
       session,
@@ -274,17 +283,38 @@ export class WaitingCommands {
       return true;
     }
     if (outcome === GATE) transport.pollAgain();
-    if (outcome !== DONE) {
-      item.privates = large.detachPrivates();
-      item.waitBeganMs = executor.latching.beginWait();
-      return false;
-    }
+    if (outcome !== DONE) return !this.keepsWaiting(item, bits);
     this.leavePriority(item);
     endBuild(executor, item.build, server.cleanup);
     item.steps?.abandon();
     this.deps.copies.cancel(item.session);
     this.answer(item, start);
     return true;
+  }
+
+  /**
+   * Prepares a command for its next attempt. Returns false if a postponed command was returned to the worker that
+   * forwarded it, because only that worker can detect that the client disconnects.
+   */
+  private keepsWaiting(item: WaitingCommand, bits: number): boolean {
+    const { executor, forwarded } = this.deps;
+    const { session } = item;
+    const postpones = item.steps === null && isPostponed(this.flagsOf(item), bits);
+    if (postpones && session === null && forwarded.sendBack(item.sender, item.command, item)) {
+      this.abandon(item);
+      return false;
+    }
+    item.privates = executor.ctx.large.detachPrivates();
+    item.waitBeganMs = executor.latching.beginWait();
+    session?.park(postpones);
+    if (postpones) session?.peer?.waits();
+    return true;
+  }
+
+  /** Returns the flags that the gate checks. Those of a script or an EXEC depend on its contents. */
+  private flagsOf({ session, command, args }: WaitingCommand): number {
+    const transaction = command.runsTransaction ? session!.multi : null;
+    return transaction?.gateFlags(command) ?? flagsWithScript(this.deps.server.scripting, command, args);
   }
 
   private abandon(item: WaitingCommand): void {
@@ -328,10 +358,7 @@ export class WaitingCommands {
     const { executor, reply, facts, server, calls, transactions, latchPriority } = this.deps;
     server.users.sync();
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
-    const flags =
-      transaction === null
-        ? flagsWithScript(server.scripting, item.command, item.args)
-        : transaction.gateFlags(item.command);
+    const flags = this.flagsOf(item);
     const state = waitsForPlacement ? withoutRoleBits(bits) : bits;
     const refusal =
       transaction === null

@@ -10,7 +10,7 @@ import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { ANSWERED, type DispatchResult, LATER, PARKED, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { isPaused, isWellFormed } from '../../../engine/dispatch/gate.ts';
+import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -146,7 +146,7 @@ export class CommandRelay implements Relay {
       isPaused(command.flagBits, bits & ~STATE.snapshotFull) &&
       (region !== HERE || route === ROUTE.subscribe)
     )
-      return this.clientOf(session).park(args, RETRY_MS);
+      return this.clientOf(session).park(args, RETRY_MS, isPostponed(command.flagBits, bits));
     const outcome = this.checkHeldState(session, client, command, args, region === HERE);
     if (outcome !== RUN) return outcome;
     return region === HERE
@@ -325,7 +325,7 @@ export class CommandRelay implements Relay {
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
     if (nowMs >= client.failsUntilMs) {
-      if (this.mayWait(session, 'raft-wait')) return client.park(args, RETRY_MS);
+      if (this.mayWait(session, 'raft-wait')) return client.park(args, RETRY_MS, isPostponed(command.flagBits, 0));
       client.failsUntilMs = nowMs + PIPELINE_FAILS_MS;
     }
     return this.refuse(session, command, NO_LEADER);

@@ -5,7 +5,7 @@
  *              (rule "a write is passed on once").
  *
  * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write may have
- *              executed.
+ *              executed. Only after `endInput` may the last requests get no reply.
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.
@@ -72,6 +72,7 @@ export class LeaderRequests implements LinkEvents {
   private link: MemberLink | null = null;
   private lastTried = NOBODY;
   private isLinkUsed = false;
+  private hasInputEnded = false;
   /**
    * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
    * mode.
@@ -118,11 +119,23 @@ export class LeaderRequests implements LinkEvents {
     this.worker.host.soon(this.advance);
   }
 
+  /**
+   * Half-closes the link after the last request, so that the leader treats the requests like those of its own client
+   * that has disconnected. No request may be added afterwards.
+   */
+  endInput(): void {
+    this.hasInputEnded = true;
+    this.schedule();
+  }
+
   private readonly advance = (): void => {
     const { queue } = this;
     const raft = this.worker.server.features.raft!;
     this.isScheduled = false;
     if (this.session.peer === null) return;
+    // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
+    if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
+      this.discardAll();
     const leader = leaderOf(raft, this.region);
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
     else this.silentMs = NEVER;
@@ -130,6 +143,7 @@ export class LeaderRequests implements LinkEvents {
     // Close an idle link to this node itself, which was opened for requests that were pending when this node became
     // leader.
     else if (queue.count === 0 && this.link?.member.id === ownId(raft)) this.ended(BROKEN);
+    if (this.hasInputEnded && queue.sent === queue.count) this.link?.endInput();
     this.onProgress();
   };
 
@@ -212,6 +226,8 @@ export class LeaderRequests implements LinkEvents {
 
   ended({ ranNothing, refusal }: LinkEnd): void {
     const { queue, session, isLinkUsed } = this;
+    // The leader closes a half-closed link when a command is blocked, so the remaining requests must not be resent.
+    if (this.hasInputEnded && queue.sent > 0 && !ranNothing) this.discardAll();
     // Fail all requests up to the last write that may have executed. Reads before that write cannot be retried, because
     // they could see its effect.
     let lost = ranNothing ? 0 : queue.sent;
@@ -270,6 +286,10 @@ export class LeaderRequests implements LinkEvents {
     if (this.watch === 'open') this.watch = 'lost';
     while (this.queue.count > 0) this.fail(error);
     this.flush();
+  }
+
+  private discardAll(): void {
+    while (this.queue.count > 0) this.queue.shift();
   }
 
   private deliver(buf: Buffer, start: number, end: number): void {

@@ -118,6 +118,11 @@ export class MemberLink {
     this.socket?.write(bytes);
   }
 
+  /** Half-closes the link. The member still replies, up to the first command that is blocked. */
+  endInput(): void {
+    this.socket?.end();
+  }
+
   /** The request bytes that have not been written to the operating system yet. */
   get unsentBytes(): number {
     return this.socket?.writableLength ?? 0;

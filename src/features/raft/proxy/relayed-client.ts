@@ -86,6 +86,11 @@ export class RelayedClient implements Relayed {
     this.finalErrorReply = Buffer.from(`-${error.replace(/[\r\n]/g, ' ')}\r\n`, 'latin1');
   }
 
+  endInput(): void {
+    this.isParked = false;
+    this.requests.endInput();
+  }
+
   onOutputSent(): void {
     this.requests.applyBackpressure();
   }
@@ -102,10 +107,10 @@ export class RelayedClient implements Relayed {
 
   /**
    * Parks a command. It is dispatched again when outstanding requests complete, when the group changes, or after
-   * `retryMs`.
+   * `retryMs`. See Session.park for `isPostponed`.
    */
-  park(args: Args, retryMs = 0): typeof PARKED {
-    this.session.park();
+  park(args: Args, retryMs = 0, isPostponed = false): typeof PARKED {
+    this.session.park(isPostponed);
     // A command that is being retried has already been copied.
     if (args !== this.parked) this.parked = args.copyOwned();
     this.isParked = true;

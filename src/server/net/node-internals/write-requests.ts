@@ -90,3 +90,20 @@ function withCallersRequest(RequestClass: new () => CallerMadeRequest): Write {
     return error;
   };
 }
+
+/**
+ * Keeps the socket readable after a write through its stream has failed with one of `codes`, which would otherwise
+ * destroy the socket. That write and all later writes are discarded.
+ */
+export function discardWritesAfter(socket: Socket, codes: readonly string[]): void {
+  // `_write` is safe to rely on: it is documented for subclasses of streams.
+  const write = socket._write;
+  let hasFailed = false;
+  socket._write = (chunk, encoding, done) => {
+    if (hasFailed) return done();
+    write.call(socket, chunk, encoding, (error?: NodeJS.ErrnoException | null) => {
+      hasFailed = error?.code !== undefined && codes.includes(error.code);
+      done(hasFailed ? null : error);
+    });
+  };
+}

@@ -59,7 +59,7 @@ export class TlsWriter extends SocketWriter {
     this.pendingBytes += bytes.length;
   }
 
-  /** Called when a write has completed. If it failed, the stream destroys the socket. */
+  /** Called when a write has completed. After a failure, the socket is destroyed or discards its output. */
   private readonly completed = (): void => {
     const before = this.pendingBytes;
     this.isWriting = false;

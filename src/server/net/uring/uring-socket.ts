@@ -109,8 +109,8 @@ export class UringSocket extends ClientSocket {
   }
 
   /**
-   * Writes the remainder of a partial send through Node.js. If the send failed, Node.js encounters the same error and
-   * closes the socket.
+   * Writes the remainder of a partial send through Node.js. If the send failed, that write encounters the same error
+   * and handles it.
    */
   sendRest(rest: Buffer): void {
     this.writer!.writeByNode(rest, 0, rest.length);

@@ -440,11 +440,23 @@ describe('a parked command', () => {
     expect(world.counters[COUNTER.inputLimitDisconnections]).toBe(1);
   });
 
+  test('that another thread has already served is answered after a half-close', async () => {
+    const world = new World();
+    world.send(['PARK', '']);
+    world.session.blocked = {} as BlockedCommand;
+    Object.assign(world.session.server, { blocked: { cancel: () => false } });
+    world.connection.onEnd();
+    world.session.blocked = null;
+    world.connection.complete(Buffer.from('+job\r\n'));
+    await waitUntil('the end', () => world.socket.destroyed);
+    expect(world.socket.sent).toBe('+job\r\n');
+  });
+
   test('completes before later commands run, whenever they arrive', async () => {
     const world = new World();
     world.send(['PARK', '']);
-    expect(world.send(echo('one'))).toBe(false);
-    expect(world.send(echo('two'))).toBe(false);
+    expect(world.send(echo('one'))).toBe(true);
+    expect(world.send(echo('two'))).toBe(true);
     expect(world.ran).toEqual(['PARK']);
     world.connection.onEnd();
     world.connection.complete(Buffer.from('+parked\r\n'));
