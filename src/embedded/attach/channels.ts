@@ -1,6 +1,7 @@
 /**
  * Multiplexes several connections (channels) over one pair of rings. Both ends use this class. The kind of a ring
  * message is the channel number, and the payload is the channel's next bytes. An empty payload closes the channel.
+ * The highest kind is reserved for half-closes.
  *
  * Invariant 1: data of any length is split into chunks that fit into the ring, so a link's shared memory never grows.
  * Invariant 2: each end closes a channel exactly once, and the channel number is reused only after both ends have
@@ -14,6 +15,8 @@ export interface ChannelListener {
   onBytes(buf: Buffer, start: number, end: number): void;
   /** Called when a `send` that returned false has been completely written to the ring. `bytes` is its total length. */
   onSent(bytes: number): void;
+  /** Called after the last bytes if the other end has called `halfClose`. */
+  onHalfClosed?(): void;
   /** Called once if the other end closes the channel first, or the link ends. */
   onClosed(): void;
 }
@@ -45,6 +48,8 @@ const NO_BYTES = Buffer.alloc(0);
 /** The maximum number of chunks that one `poll` reads, so that a busy link cannot starve the thread's other work. */
 const CHUNKS_PER_POLL = 256;
 const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
+/** The reserved channel for half-closes. Each payload is the 16-bit number of the channel that is half-closed. */
+const HALF_CLOSES: Channel = { number: RING_MAX_KIND, listener: NOT_ACCEPTED };
 
 /**
  * One end of a link, used by a single thread. Incoming data is delivered, and queued output is sent, only by `poll`.
@@ -66,8 +71,8 @@ export class Channels {
 
   /** Opens a channel. Only one of the two ends may do so. Returns null if all numbers are in use. */
   open(listener: ChannelListener): Channel | null {
-    if (this.channels.size > RING_MAX_KIND) return null;
-    while (this.channels.has(this.nextNumber)) this.nextNumber = (this.nextNumber + 1) & RING_MAX_KIND;
+    if (this.channels.size >= RING_MAX_KIND) return null;
+    while (this.channels.has(this.nextNumber)) this.nextNumber = (this.nextNumber + 1) % RING_MAX_KIND;
     return this.add(this.nextNumber, listener);
   }
 
@@ -81,6 +86,13 @@ export class Channels {
     this.writer.publish();
     if (next < end) this.unsent.push({ channel, buf, bytes: end - start, start: next, end });
     return next === end;
+  }
+
+  /** Tells the other end that no bytes follow those already passed to `send`. The channel still receives data. */
+  halfClose(channel: Channel): void {
+    if (channel.listener === null) return;
+    const payload = Buffer.alloc(2);
+    this.send(HALF_CLOSES, payload, 0, payload.writeUInt16LE(channel.number));
   }
 
   /** Closes a channel and discards its unsent data. Its listener is not called again. */
@@ -113,6 +125,7 @@ export class Channels {
   }
 
   private readonly onChunk = (number: number, buf: Buffer, start: number, end: number): void => {
+    if (number === HALF_CLOSES.number) return this.channels.get(buf.readUInt16LE(start))?.listener?.onHalfClosed?.();
     let channel = this.channels.get(number);
     if (channel === undefined) this.deps.accept((channel = this.add(number, NOT_ACCEPTED)));
     if (start === end) this.onClosedByOther(channel);

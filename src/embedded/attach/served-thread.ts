@@ -93,6 +93,10 @@ export class ServedThread {
     channel.listener = {
       onBytes: (buf, start, end) => this.gather(connection, buf.subarray(start, end)),
       onSent: (bytes) => socket.taken(bytes),
+      onHalfClosed: () => {
+        this.runGathered();
+        connection.onEnd();
+      },
       onClosed: () => {
         this.runGathered();
         connection.close();

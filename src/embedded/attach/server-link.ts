@@ -77,7 +77,7 @@ export class ServerLink {
 
   open(listener: ChannelListener): Channel {
     const channel = this.channels.open(listener);
-    if (channel === null) throw skeinError('SKEIN_OUT_OF_RANGE', 'A thread can have at most 65,536 connections');
+    if (channel === null) throw skeinError('SKEIN_OUT_OF_RANGE', 'A thread can have at most 65,535 connections');
     return channel;
   }
 
@@ -96,6 +96,7 @@ export class ServerLink {
     this.isListening = true;
     return Object.assign(events, {
       write: (bytes: Buffer) => channels.send(channel, bytes, 0, bytes.length),
+      end: () => channels.halfClose(channel),
       destroy: () => channels.close(channel),
     });
   }

@@ -12,10 +12,12 @@ export const MAX_STALL_MS = 5000;
  */
 const MAX_WATCH_MS = 5000;
 
-/** Tracks the unsettled promises of one `Db`. Blocking calls, such as BLPOP, are not tracked. */
+/** Tracks the unsettled promises of one `Db`. */
 export class AsyncCalls {
   private readonly calls = new PendingPromises();
   private readonly watches = new PendingPromises();
+  private readonly blockingCalls = new PendingPromises();
+  private readonly blockingControllers = new Set<AbortController>();
   private closing: Promise<void> | null = null;
   private refusesCalls = false;
 
@@ -26,6 +28,22 @@ export class AsyncCalls {
 
   add<T>(call: Promise<T>): Promise<T> {
     return this.calls.add(call);
+  }
+
+  /** Starts a call that may block, such as BLPOP. `start` receives a signal that follows both `signal` and `close`. */
+  addBlocking<T>(signal: AbortSignal | undefined, start: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    signal?.throwIfAborted();
+    const controller = new AbortController();
+    const call = start(controller.signal);
+    const abort = (): void => controller.abort(signal!.reason);
+    const forget = (): void => {
+      signal?.removeEventListener('abort', abort);
+      this.blockingControllers.delete(controller);
+    };
+    signal?.addEventListener('abort', abort);
+    this.blockingControllers.add(controller);
+    call.then(forget, forget);
+    return this.blockingCalls.add(call);
   }
 
   /** Counts a `watch()` until the returned function is called. Throws SKEIN_SERVER_CLOSED after `close`. */
@@ -39,7 +57,7 @@ export class AsyncCalls {
   /**
    * Waits for running `watch()` callbacks, which may still make calls. Then rejects new calls, and resolves when the
    * pending calls have settled. It also resolves if no call has settled for `maxStallMs`, because CLIENT PAUSE could
-   * delay the calls indefinitely.
+   * delay the calls indefinitely. Blocking calls are cancelled last, and awaited because they may have been served.
    */
   close(maxStallMs?: number): Promise<void> {
     return (this.closing ??= this.drain(maxStallMs));
@@ -49,6 +67,8 @@ export class AsyncCalls {
     if (this.watches.count > 0) await this.watches.settled(MAX_WATCH_MS);
     this.refusesCalls = true;
     if (this.calls.count > 0) await this.calls.settled(maxStallMs);
+    for (const controller of this.blockingControllers) controller.abort(serverClosed());
+    if (this.blockingCalls.count > 0) await this.blockingCalls.settled(maxStallMs);
   }
 }
 

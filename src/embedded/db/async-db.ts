@@ -124,8 +124,9 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
 
   #send(runner: Pick<CommandRunner, 'runAsync'>, request: Request): Promise<unknown> {
     this.#checkUsable();
-    const result = runner.runAsync(request, this.#signal);
-    return mayBlock(request) ? result : this.#view.scope.asyncCalls.add(result);
+    const { asyncCalls } = this.#view.scope;
+    if (mayBlock(request)) return asyncCalls.addBlocking(this.#signal, (signal) => runner.runAsync(request, signal));
+    return asyncCalls.add(runner.runAsync(request, this.#signal));
   }
 
   #lease(): LeasedConnection {

@@ -76,6 +76,17 @@ export function mayBlock({ command, args }: Pick<Request, 'command' | 'args'>): 
   return false;
 }
 
+/** Returns true if the request may change data or other state of the server, or may publish a message. */
+export function hasSideEffects(request: Request): boolean {
+  const { command, writes, frames } = request;
+  return writes || !(frames > 1 ? commandsOf(request) : [command]).every(changesNothing);
+}
+
+function changesNothing(command: Command | null): boolean {
+  const flagBits = command?.flagBits ?? 0;
+  return (flagBits & FLAG.readonly) !== 0 || (flagBits & (FLAG.may_replicate | FLAG.admin)) === 0;
+}
+
 /** Returns the command of each frame of a request, or null for one that is unknown. */
 export function commandsOf({ buf, end }: Request): (Command | null)[] {
   const reader = new RequestReader();

@@ -44,7 +44,8 @@ export interface CommandRunner {
   transaction(timeoutMs: number, body: RunBody): void;
   /**
    * Runs the request asynchronously, without a time limit. ConnectionPool (connection-pool.ts) implements this method
-   * and `lease`.
+   * and `lease`. If `signal` aborts, a request with side effects rejects with the signal's reason only if it was not
+   * executed. Otherwise the request settles with its reply.
    */
   runAsync(request: Request, signal?: AbortSignal): Promise<unknown>;
   /** Returns a dedicated connection to database `db`, for WATCH and subscriptions. The caller must close it. */

@@ -1,6 +1,6 @@
 /**
  * The connection pool of `db.async`. Requests for the same database share one connection. A request that may block or
- * be aborted gets a dedicated connection, because closing the connection is the only way to cancel a request.
+ * be aborted gets a dedicated connection, because a request is cancelled by ending its connection.
  *
  * Invariant 1: requests execute in call order. The server preserves order only within a connection, so a request is
  *              queued here until earlier requests on other connections have received their replies.

@@ -166,7 +166,8 @@ export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCom
   withDatabase(db: number): AsyncDb<S>;
   /**
    * Returns a view of the same database that can be cancelled. When `signal` aborts, pending calls reject and
-   * subscriptions throw with the signal's reason. A command that is still waiting is not executed.
+   * subscriptions throw with the signal's reason. A write rejects only if it was not executed: if the abort comes too
+   * late, the call settles with its result, so a popped element is not lost.
    *
    * @example
    * const job = await db.async.withSignal(AbortSignal.timeout(60_000)).blpop('jobs', 0);

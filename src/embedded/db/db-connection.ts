@@ -3,6 +3,7 @@
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
 import { type CodedError, skeinError } from '../errors.ts';
 import { abortable } from './abortable.ts';
+import { hasSideEffects } from './command-forms.ts';
 import type { PushReceiver } from './command-runner.ts';
 import type { PooledConnection } from './connection-pool.ts';
 import { replyValue, withCause } from './reply-values.ts';
@@ -21,6 +22,8 @@ export type SentRequest = Pick<Request, 'db' | 'frames' | 'wantsBuffers' | 'copy
  */
 export interface ByteStream {
   write(bytes: Buffer): unknown;
+  /** Closes the sending side only (half-close). */
+  end(): unknown;
   destroy(): unknown;
   on(event: 'data', listener: (bytes: Buffer) => void): unknown;
   on(event: 'close' | 'end', listener: () => void): unknown;
@@ -45,6 +48,8 @@ interface Pending {
 export class DbConnection implements PooledConnection {
   isClosed = false;
   onIdle = (): void => {};
+  /** The id of the connection in the server (CLIENT ID), or 0 until HELLO has replied. */
+  clientId = 0;
   private readonly stream: ByteStream;
   private readonly closedError: () => Error;
   private readonly input = new ReplySplitter();
@@ -53,6 +58,8 @@ export class DbConnection implements PooledConnection {
   private receiver: PushReceiver | null = null;
   private pushesAsBuffers = false;
   private readonly db: number;
+  /** Set by `cancel`. */
+  private cancellation: { readonly reason: unknown } | null = null;
   /**
    * Requests that are buffered until SELECT has succeeded, or null afterwards. If they were pipelined, they would run
    * in database 0 after a failed SELECT.
@@ -69,10 +76,10 @@ export class DbConnection implements PooledConnection {
     this.closedError = closedError;
     stream.on('data', (bytes) => this.onBytes(bytes));
     stream.on('error', (error) => this.end(error));
-    stream.on('end', () => this.close());
-    stream.on('close', () => this.close());
+    stream.on('end', () => this.onStreamEnd());
+    stream.on('close', () => this.onStreamEnd());
     const fail = (error: unknown): void => this.end(error);
-    this.enqueue(hello, 1, false, () => {}, fail);
+    this.enqueue(hello, 1, false, (reply) => (this.clientId = (reply as { id: number }).id), fail);
     if (db === 0) return;
     this.enqueue(Buffer.from(`SELECT ${db}\r\n`), 1, false, () => this.sendUnsent(), fail);
     this.unsent = [];
@@ -82,29 +89,47 @@ export class DbConnection implements PooledConnection {
     return this.first === null;
   }
 
-  /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
-  runAsync(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
+  /** See CommandRunner.runAsync. Aborting `signal` ends the connection. */
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    const needsOutcome = signal !== undefined && hasSideEffects(request);
+    return this.send(request, signal, (reason) => (needsOutcome ? this.cancel(reason) : this.end(reason)));
+  }
+
+  /** Sends a request, and resolves with its reply. Calls `onAbort` if `signal` aborts before the reply arrives. */
+  send(request: SentRequest, signal: AbortSignal | undefined, onAbort: (reason: unknown) => void): Promise<unknown> {
     if (request.db !== this.db) throw new Error(`Request for db ${request.db} on a connection to db ${this.db}`);
-    return this.sendRequest(request, request.frames, signal);
+    const bytes = request.copyBytes();
+    return abortable(signal, onAbort, (resolve, reject) =>
+      this.enqueue(bytes, request.frames, request.wantsBuffers, resolve, reject),
+    );
   }
 
   async subscribe(request: Request, count: number, receiver: PushReceiver): Promise<void> {
     this.receiver = receiver;
     this.pushesAsBuffers = request.wantsBuffers;
-    await this.sendRequest(request, count);
+    await new Promise((resolve, reject) =>
+      this.enqueue(request.copyBytes(), count, request.wantsBuffers, resolve, reject),
+    );
   }
 
   close(): void {
     if (!this.isClosed) this.end(this.closedError());
   }
 
-  private sendRequest(request: SentRequest, replies: number, signal?: AbortSignal): Promise<unknown> {
-    const bytes = request.copyBytes();
-    return abortable(
-      signal,
-      (reason) => this.end(reason),
-      (resolve, reject) => this.enqueue(bytes, replies, request.wantsBuffers, resolve, reject),
-    );
+  /**
+   * Cancels the pending requests with a half-close. The server then discards a command that is blocked or paused,
+   * answers the commands that it executes, and closes the connection. Unanswered requests reject with `reason`.
+   */
+  cancel(reason: unknown): void {
+    if (this.isClosed || this.cancellation !== null) return;
+    if (this.unsent !== null) return this.end(reason);
+    this.cancellation = { reason };
+    this.stream.end();
+  }
+
+  private onStreamEnd(): void {
+    if (this.cancellation === null) this.close();
+    else this.end(this.cancellation.reason);
   }
 
   private enqueue(
@@ -161,7 +186,9 @@ export class DbConnection implements PooledConnection {
     this.first = pending.next;
     if (hasFailed) pending.reject(withCause(value as CodedError, pending.cause));
     else pending.resolve(value);
-    if (this.first === null) this.onIdle();
+    if (this.first !== null) return;
+    if (this.cancellation === null) this.onIdle();
+    else this.close();
   }
 
   /** Closes the connection. Requests without a reply reject with `error`. */

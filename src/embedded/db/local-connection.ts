@@ -32,6 +32,10 @@ class LocalStream implements ByteStream {
     this.send({ kind: 'bytes', bytes });
   }
 
+  end(): void {
+    this.send({ kind: 'end' });
+  }
+
   destroy(): void {
     this.send({ kind: 'cancel' });
   }

@@ -11,6 +11,7 @@ export function relayChannel(channels: Channels, channel: Channel, socket: net.S
       if (socket.closed) channels.close(channel);
       else socket.resume();
     },
+    onHalfClosed: () => socket.end(),
     onClosed: () => socket.destroy(),
   };
   socket.on('data', (bytes: Buffer) => {

@@ -68,6 +68,10 @@ export class ExactlyOnceSender {
   /** True while a request with side effects has been sent and its outcome is unknown. */
   mayHaveRun = false;
   connection: IpcConnection | null = null;
+  /** Set by `cancel`. */
+  cancellation: { readonly reason: unknown } | null = null;
+  /** The connection on which the last request was sent. Recovery uses a later connection. */
+  private requestConnection: IpcConnection | null = null;
   /** The id of the owner that sent the most recent greeting. */
   private ownerId = '';
   private readonly link: ServerLink;
@@ -86,6 +90,15 @@ export class ExactlyOnceSender {
   disconnect(): void {
     this.connection?.close();
     this.mayHaveRun = false;
+  }
+
+  /**
+   * Cancels the request in flight, which `mayHaveRun`. `deliver` still determines the outcome, even across a takeover,
+   * and throws `reason` if the request was not executed. No further request can be sent.
+   */
+  cancel(reason: unknown): void {
+    if (this.cancellation === null) this.requestConnection!.halfClose();
+    this.cancellation ??= { reason };
   }
 
   /**
@@ -108,14 +121,15 @@ export class ExactlyOnceSender {
   }
 
   /**
-   * Reconnects after the connection has closed. Throws if the cause was not a takeover, but CLIENT KILL or a client
-   * limit.
+   * Reconnects after the connection has closed. Throws if the cause was not a takeover, but `cancel`, CLIENT KILL or a
+   * client limit.
    */
   *reconnect(db: number): Steps<void> {
     const { ownerId } = this;
     const { receivedGoaway } = this.connection!;
     yield* this.prepare(db, false);
-    if (this.ownerId === ownerId && !receivedGoaway) throw this.link.closedError();
+    if (this.ownerId === ownerId && !receivedGoaway)
+      throw this.cancellation === null ? this.link.closedError() : this.cancellation.reason;
   }
 
   private *sendUntilAnswered(request: Outgoing): Steps<Buffer[]> {
@@ -123,10 +137,12 @@ export class ExactlyOnceSender {
     for (let sending = 0; sending < MAX_SEND_ATTEMPTS; sending++) {
       yield* this.prepare(request.db, (repeat === 'once' || watching === 'adds') && this.watch === 'none');
       if (watching === 'checks' && this.watch === 'lost') return [NIL];
+      this.requestConnection = this.connection;
       const isOnce = repeat === 'once' && this.hasSession;
       const replies = yield* isOnce ? this.sendOnce(request) : this.sendWithoutOnce(request);
       this.mayHaveRun = false;
       if (replies !== null) return replies;
+      if (this.cancellation !== null) throw this.cancellation.reason;
     }
     throw skeinError('SKEIN_CONNECTION_CLOSED', `Call not executed: the owner exited ${MAX_SEND_ATTEMPTS} times`);
   }

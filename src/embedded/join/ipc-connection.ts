@@ -46,6 +46,11 @@ export class IpcConnection {
     this.stream.write(bytes);
   }
 
+  /** Closes the sending side. See DbConnection.cancel for the response of the server. */
+  halfClose(): void {
+    this.stream.end();
+  }
+
   close(): void {
     this.isClosed = true;
     this.stream.destroy();

@@ -260,8 +260,9 @@ export class IpcServer {
       if (acceptor.shutdown.hasBegun) this.sendGoaway(connection);
       if (this.connections.has(connection)) connection.onBytes(bytes, 0, bytes.length);
     };
+    const onEnd = guard(() => connection.onEnd(), undefined);
     const close = guard(() => connection.close(), undefined);
-    socket.on('data', guard(onData, undefined)).on('end', close).on('close', close);
+    socket.on('data', guard(onData, undefined)).on('end', onEnd).on('close', close);
     socket.on('drain', () => sink.taken(sink.pendingBytes));
     socket.resume().write(`+${this.id}\r\n`);
   }

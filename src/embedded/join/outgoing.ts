@@ -1,7 +1,7 @@
 /** Requests to be sent to the owner, classified by how each can be retried if the owner exits without replying. */
 import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
-import { commandsOf, mayBlock } from '../db/command-forms.ts';
+import { hasSideEffects, mayBlock } from '../db/command-forms.ts';
 import type { Request } from '../db/request.ts';
 
 export const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
@@ -33,15 +33,10 @@ export function outgoingOf(request: Request): Outgoing {
 }
 
 function repeatOf(request: Request): Outgoing['repeat'] {
-  const { command, writes, frames } = request;
-  if (!writes) return (frames > 1 ? commandsOf(request) : [command]).every(changesNothing) ? 'again' : 'never';
+  const { command, writes } = request;
+  if (!writes) return hasSideEffects(request) ? 'never' : 'again';
   if (command === null || command.isScript) return 'once';
   return isLikeInTransaction(command) && !mayBlock(request) ? 'once' : 'never';
-}
-
-function changesNothing(command: Command | null): boolean {
-  const flagBits = command?.flagBits ?? 0;
-  return (flagBits & FLAG.readonly) !== 0 || (flagBits & (FLAG.may_replicate | FLAG.admin)) === 0;
 }
 
 /**

@@ -114,7 +114,7 @@ export class OwnerConnection implements PooledConnection {
     return result!();
   }
 
-  /** Aborting `signal` closes the connection, which cancels a command that is still waiting. */
+  /** See CommandRunner.runAsync. Aborting `signal` ends the connection. */
   runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
     return this.send(outgoingOf(request), request.wantsBuffers, isBatchable(request), signal);
   }
@@ -144,7 +144,7 @@ export class OwnerConnection implements PooledConnection {
     if (this.isClosed) return Promise.reject(this.deps.link.closedError());
     return abortable(
       signal,
-      (reason) => this.end(reason),
+      (reason) => (this.sender.mayHaveRun ? this.sender.cancel(reason) : this.end(reason)),
       (resolve, reject) => this.add({ request, wantsBuffers, isBatchable, resolve, reject }),
     );
   }
@@ -178,11 +178,11 @@ export class OwnerConnection implements PooledConnection {
         this.giveUp(batch, error);
       }
     }
-    this.stopTimer();
-    this.onIdle();
+    this.becomeIdle();
   }
 
   private nextBatch(): Batch | null {
+    if (this.sender.cancellation !== null) return null;
     const { queue, subscription } = this;
     const startTick = this.deps.heartbeat.ticks;
     if (subscription !== null && !this.isClosed && this.sender.connection!.isClosed)
@@ -261,13 +261,16 @@ export class OwnerConnection implements PooledConnection {
     if (this.batch !== null) this.giveUp(this.batch, error);
     this.sender.disconnect();
     while (!this.queue.isEmpty()) this.queue.shift()!.reject(unsentError);
-    this.stopTimer();
-    this.onIdle();
+    this.becomeIdle();
   }
 
-  private stopTimer(): void {
+  /** Called when no batch is in flight. Closes the connection if the last batch was cancelled. */
+  private becomeIdle(): void {
     if (this.timer !== null) clearInterval(this.timer);
     this.timer = null;
+    const { cancellation } = this.sender;
+    if (cancellation === null || this.isClosed) this.onIdle();
+    else this.end(cancellation.reason);
   }
 }
 

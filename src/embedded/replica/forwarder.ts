@@ -70,17 +70,24 @@ export class Forwarder {
 
   /**
    * Runs a request on the master, and resolves with its reply once this replica has applied its changes. `own` is an
-   * optional result of `lease`.
+   * optional result of `lease`. Once the request has been sent, `signal` can cancel only a blocking command.
    */
   forward(request: ForwardedRequest, signal?: AbortSignal, own?: Lease): Promise<unknown> {
+    let isSent = false;
+    const runOn = async (ready: Promise<MasterConnection>): Promise<unknown> => {
+      const connection = await this.opened(ready);
+      signal?.throwIfAborted();
+      isSent = true;
+      return this.run(connection, request, signal);
+    };
     const call = this.counted(request.bytes, async () => {
       signal?.throwIfAborted();
-      if (own !== undefined || !request.blocks)
-        return this.run(own?.ready ?? this.sharedFor(request.db), request, signal);
+      if (own !== undefined || !request.blocks) return runOn(own?.ready ?? this.sharedFor(request.db));
       const lease = this.lease(request.db);
-      return this.run(lease.ready, request, signal).finally(() => lease.release(true));
+      // After an abort, a CLIENT UNBLOCK may still be in flight, and must not reach a later command.
+      return runOn(lease.ready).finally(() => lease.release(signal?.aborted !== true));
     });
-    return untilAborted(call, signal);
+    return untilAborted(call, signal, () => !isSent);
   }
 
   /** See SkeinReplica.caughtUp. */
@@ -113,9 +120,7 @@ export class Forwarder {
     }
   }
 
-  private async run(ready: Promise<MasterConnection>, request: ForwardedRequest, signal?: AbortSignal) {
-    const connection = await this.opened(ready);
-    signal?.throwIfAborted();
+  private async run(connection: MasterConnection, request: ForwardedRequest, signal?: AbortSignal) {
     // The position query (INFO) is pipelined after the request. It has a timeout, so after a blocking command it is
     // sent only once the reply has arrived.
     let position = request.blocks ? null : connection.position();
@@ -124,6 +129,8 @@ export class Forwarder {
     try {
       result = await connection.send(request, request.blocks ? signal : undefined);
     } catch (error) {
+      if (signal?.aborted === true && (error === signal.reason || (error as CodedError).code === 'UNBLOCKED'))
+        throw signal.reason;
       if (connection.isClosed) throw unknownOutcome(error as Error);
       // Wait for the position query before throwing. After READONLY it reveals the server's new role, so that the next
       // call goes to the new master.
@@ -131,7 +138,8 @@ export class Forwarder {
       throw error;
     }
     try {
-      position ??= connection.position();
+      // An abort that came too late may have closed the connection, so a different connection must ask.
+      position ??= connection.isClosed ? this.askPositionAfter(connection.replicationId) : connection.position();
       if (!this.arrivals.has(position)) this.arrivals.set(position, this.arrival(position));
       await this.arrivals.get(position);
       return result;
@@ -149,6 +157,13 @@ export class Forwarder {
     // reports no replication ID, is exempt because it forwards writes to its leader.
     if (position.follows !== null && position.id !== '') throw historyChanged();
     await this.reach(position, this.link.timeoutMs);
+  }
+
+  /** Like `askPosition`, but throws unless the master still has the replication ID `id`. */
+  private async askPositionAfter(id: string): Promise<MasterPosition> {
+    const position = await this.askPosition();
+    if (position.id !== id) throw historyChanged();
+    return position;
   }
 
   private async askPosition(): Promise<MasterPosition> {

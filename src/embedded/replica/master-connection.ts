@@ -75,9 +75,12 @@ async function connectTo(access: MasterAccess, address: string, db: number) {
 export class MasterConnection {
   /** True if the server reported the master role in its last INFO reply. */
   isMaster = false;
+  /** The replication ID in the last INFO reply. */
+  replicationId = '';
   private readonly socket: net.Socket;
   private readonly connection: DbConnection;
-  private readonly timeoutMs: number;
+  private readonly access: MasterAccess;
+  private readonly address: string;
   private readonly info = new Request();
   /** The pending position query, which is sent after the requests of the current event loop iteration. */
   private nextPosition: Promise<MasterPosition> | null = null;
@@ -85,13 +88,15 @@ export class MasterConnection {
   private isRetired = false;
 
   /** Throws if the address or the certificates are invalid. */
-  constructor({ settings, timeoutMs, connections }: MasterAccess, address: string, db: number) {
+  constructor(access: MasterAccess, address: string, db: number) {
+    const { settings, connections } = access;
     const [host, port] = address.split(' ');
     const socket = (this.socket = dial(settings, host, Number(port), { tls: settings.flag('tls-replication') }));
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on('close', () => connections.delete(this));
     connections.add(this);
-    this.timeoutMs = timeoutMs;
+    this.access = access;
+    this.address = address;
     this.connection = new DbConnection(socket, db, () => new Error('the connection was closed'), loginOf(settings));
     this.info.addCommand(['INFO', 'replication']);
     this.info.db = db;
@@ -107,16 +112,50 @@ export class MasterConnection {
 
   /**
    * Sends a request, and resolves with its reply. If it rejects and `isClosed` is true, no reply was received. Aborting
-   * `signal` closes the connection.
+   * `signal` cancels a blocking command, which then rejects with UNBLOCKED or the signal's reason unless it was served.
    */
   send(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (this.unanswered++ === 0) this.socket.ref();
-    return this.connection.runAsync(request, signal).finally(() => {
+    const reply: Promise<unknown> = this.connection.send(request, signal, (reason) => void this.cancel(reply, reason));
+    return reply.finally(() => {
       if (--this.unanswered > 0) return;
       if (this.isRetired && this.nextPosition === null) this.close();
       // An idle connection must not keep an attached thread alive.
       else this.socket.unref();
     });
+  }
+
+  /**
+   * Cancels the blocking command that `reply` waits for. CLIENT UNBLOCK comes first, because Redis and some proxies
+   * discard an unsent reply when they see a half-close. The half-close then cancels a command that is paused.
+   */
+  private async cancel(reply: Promise<unknown>, reason: unknown): Promise<void> {
+    const stopTimer = this.closeAfterTimeout();
+    const answered = Promise.allSettled([reply]).then(stopTimer);
+    // If CLIENT UNBLOCK fails, for example because ACL rules deny it, the half-close alone cancels the command.
+    const unblocked = Promise.allSettled([this.unblock()]);
+    const isAnswered = await Promise.race([answered.then(() => true), unblocked.then(() => false)]);
+    if (!isAnswered) this.connection.cancel(reason);
+  }
+
+  private async unblock(): Promise<void> {
+    const { connection, position } = await connectTo(this.access, this.address, 0);
+    const request = new Request();
+    request.addCommand(['CLIENT', 'UNBLOCK', this.connection.clientId, 'ERROR']);
+    const stopTimer = connection.closeAfterTimeout();
+    try {
+      // The address may now lead to a different server, where the id belongs to an unrelated client.
+      if (position.id === this.replicationId) await connection.send(request);
+    } finally {
+      stopTimer();
+      connection.close();
+    }
+  }
+
+  /** Closes the connection after the replica's timeout, unless the returned function is called first. */
+  private closeAfterTimeout(): () => void {
+    const { timeoutMs } = this.access;
+    return afterTimeout(timeoutMs, () => this.close(new Error(`it has not answered for ${timeoutMs} ms`)));
   }
 
   /**
@@ -131,13 +170,13 @@ export class MasterConnection {
   }
 
   private async askPosition(): Promise<MasterPosition> {
-    const { timeoutMs } = this;
     this.nextPosition = null;
-    const cancel = afterTimeout(timeoutMs, () => this.close(new Error(`it has not answered for ${timeoutMs} ms`)));
+    const cancel = this.closeAfterTimeout();
     const answer = this.send(this.info).finally(cancel);
     this.socket.uncork();
     const position = positionOfInfo(String(await answer));
     this.isMaster = position.follows === null;
+    this.replicationId = position.id;
     return position;
   }
 

@@ -15,12 +15,14 @@ export function afterTimeout(ms: number, run: () => void): () => void {
 
 /**
  * Settles like `work`, or rejects with the signal's reason as soon as the signal aborts. `work` itself is not
- * cancelled.
+ * cancelled. The abort is ignored if `mayAbort` returns false.
  */
-export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined, mayAbort = () => true): Promise<T> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
+    const abort = (): void => {
+      if (mayAbort()) reject(signal.reason);
+    };
     signal.addEventListener('abort', abort);
     work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
     if (signal.aborted) abort();

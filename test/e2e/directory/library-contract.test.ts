@@ -5,6 +5,7 @@ import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts
 import type { Db, Transaction } from '../../../src/embedded/db/db-api.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { nextIteration } from '../../../src/env/pauses.ts';
+import { expectAbortsToLoseNothing, POPS } from '../../support/aborted-pops.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { Opener } from './opener.ts';
@@ -255,6 +256,44 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(await Promise.all(pending)).toEqual(pending.map((_, i) => i + 1));
     expect(await popped).toEqual({ key: 'jobs', element: 'job' });
     expect(connections() - before).toBeLessThan(5);
+  });
+
+  test.each(['everysec', 'always'] as const)(
+    'an aborted pop loses no element (appendfsync %s)',
+    async (appendfsync) => {
+      const { db } = await start({ appendfsync });
+      await expectAbortsToLoseNothing(db, db);
+      await expectAbortsToLoseNothing(db.withDatabase(1), db.withDatabase(1));
+    },
+  );
+
+  test('an abort cancels writes that wait for the end of a pause', async () => {
+    const { db, connect } = await start();
+    const admin = connect();
+    db.rpush('jobs', 'job');
+    for (const pop of POPS) {
+      const controller = new AbortController();
+      const view = db.async.withSignal(controller.signal);
+      // Prepare the connection, so that the pause delays the pop itself.
+      await view.del('nothing');
+      await admin.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
+      const popped = pop(view);
+      controller.abort('enough');
+      await expect(popped).rejects.toBe('enough');
+      await admin.call('CLIENT', 'UNPAUSE');
+    }
+    expect(await db.async.lpop('jobs')).toBe('job');
+  });
+
+  test('a pop that is pending at close() returns its element or leaves it in the list', async () => {
+    const { dir, server, db } = await start({ appendfsync: 'always' });
+    const job = 'x'.repeat(2_000_000);
+    const pops = Promise.allSettled(Array.from({ length: 8 }, () => db.async.blpop('jobs', 0)));
+    await waitUntil('the pops wait', () => String(db.call('INFO', 'clients')).includes('blocked_clients:8'));
+    db.rpush('jobs', [job, job, job, job]);
+    await server.close();
+    const received = (await pops).filter(({ status }) => status === 'fulfilled');
+    expect(received.length + (await open({ dir })).db.llen('jobs')).toBe(4);
   });
 
   // The remaining tests cover close(), which does not apply to an attached thread.

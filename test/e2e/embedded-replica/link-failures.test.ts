@@ -8,6 +8,7 @@ import { expect, test } from 'vitest';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { MAX_BYTES, MAX_CALLS, MAX_OWN_CONNECTIONS } from '../../../src/embedded/replica/forwarder.ts';
 import { MAX_ENTRY_BYTES } from '../../../src/storage/files/rdb/rdb-pipe-reader.ts';
+import { expectAbortsToLoseNothing } from '../../support/aborted-pops.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { outcomeOf, startProxy, startReplica, startServer, thrownCode } from './replica-setup.ts';
 
@@ -179,6 +180,13 @@ test('what waits for the master is bounded, and ends with the server', async () 
   await server.close();
   const codes = new Set((await Promise.all(waiting)).map((error) => (error as { code: string }).code));
   expect([...codes, replica.status().link]).toEqual(['SKEIN_SERVER_CLOSED', 'none']);
+});
+
+test.each(['+', '-'])('an aborted pop loses no element (ACL rule %sclient|unblock)', async (sign) => {
+  const master = await startServer();
+  await master.db.async.call('ACL', 'SETUSER', 'default', `${sign}client|unblock`);
+  const { db } = await startReplica(master.port);
+  await expectAbortsToLoseNothing(db, master.db);
 });
 
 test('an abort takes a blocking command back', async () => {
