@@ -48,6 +48,7 @@ const BEFORE_MERGE = [
   'test/e2e/attach/{moving-memory,random-calls}.test.ts',
   'test/e2e/budgets/busy-servers.test.ts',
   'test/e2e/checkers/{blocking-race,pipeline-order,racing-scripts,racing-transactions,revoked-rights}.test.ts',
+  'test/e2e/checkers/departing-consumers.test.ts',
   'test/e2e/clients/{blocking,client-side-caching,command-log,hostile-input,hot-keys,http-requests,ioredis}.test.ts',
   'test/e2e/clients/{execution-paths,node-redis,pause-and-slowlog,scripts,several-workers,tls}.test.ts',
   'test/e2e/cluster/{cluster-clients,cluster-replies,node-commands,node-roles,replies-as-redis}.test.ts',

@@ -63,6 +63,10 @@ const LONG_RUNS: NamedRuns = {
     'concurrent clients, whose histories are verified by the consistency checkers',
     `CHURN_THREADS=100 MOVES=10000 RACE_ROUNDS=210 RACE_TRANSACTIONS=100000 HUNT_SECONDS=120 ${vitest('e2e/checkers')}`,
   ],
+  departures: [
+    'a queue whose consumers disconnect or abort DEPARTURES (1,000) times, in and between client pauses',
+    `DEPARTURES=\${DEPARTURES:-1000} ${vitest('e2e/checkers/departing-consumers')}`,
+  ],
   differential: [
     'compares the results of random commands and Lua programs with those of the reference servers',
     `DIFFERENTIAL_RUNS=1500 LUA_PROGRAMS=10000 VECTOR_COMMANDS=100000 ${vitest('e2e/differential', 'compat/vector-sets')}`,
