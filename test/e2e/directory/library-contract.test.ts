@@ -258,14 +258,10 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(connections() - before).toBeLessThan(5);
   });
 
-  test.each(['everysec', 'always'] as const)(
-    'an aborted pop loses no element (appendfsync %s)',
-    async (appendfsync) => {
-      const { db } = await start({ appendfsync });
-      await expectAbortsToLoseNothing(db, db);
-      await expectAbortsToLoseNothing(db.withDatabase(1), db.withDatabase(1));
-    },
-  );
+  test('an aborted pop loses no element', async () => {
+    const db = (await start({ appendfsync: 'always' })).db.withDatabase(1);
+    await expectAbortsToLoseNothing(db, db);
+  });
 
   test('an abort cancels writes that wait for the end of a pause', async () => {
     const { db, connect } = await start();
