@@ -62,6 +62,28 @@ for (const [name, command] of MASTERS)
       expect(await client.must('GET', 'a')).toBe('50');
     });
 
+    test('an aborted pop returns the element or leaves it on the master', async () => {
+      const { db } = await startReplica(master.port);
+      for (let round = 0; round < 30; round++) {
+        const controller = new AbortController();
+        const popped = db.async
+          .withSignal(controller.signal)
+          .blpop('jobs', 0)
+          .then(
+            (reply) => reply!.element,
+            (error) => error,
+          );
+        await waitUntil('the pop waits', async () => (await info(client, 'clients')).includes('blocked_clients:1'));
+        controller.abort('enough');
+        // Each round trip moves the push to a later stage of the cancellation.
+        for (let trip = 0; trip < round % 10; trip++) await client.must('PING');
+        await client.must('RPUSH', 'jobs', 'job');
+        const outcome = await popped;
+        expect([outcome, await client.must('LLEN', 'jobs')]).toEqual(outcome === 'job' ? ['job', 0] : ['enough', 1]);
+        await client.must('DEL', 'jobs');
+      }
+    });
+
     test('a write waits for a link that is behind, and caughtUp() measures the lag', async () => {
       const proxy = await startProxy(master.port);
       const { db, replica } = await startReplica(proxy.port);
