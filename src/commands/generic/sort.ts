@@ -213,7 +213,7 @@ function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const largest = results.longestBytes() * 2 + LARGEST_OWN_BLOCK_BYTES;
   const needed = lists.growthBytes(count, memberBytes) + LARGEST_OWN_BLOCK_BYTES;
   if (!ks.reserve(needed, Math.min(largest, needed))) return reply.error(ERR.OOM);
-  // With BY, the order of equal weights can differ on a replica. GET can read keys and fields that have expired.
+  // With BY, the order of equal weights can differ in a replay. GET can read keys and fields that have expired.
   const isDeterministic = request.gets.length === 0 && (request.by === 0 || request.isUnsorted);
   if (!reservePayloadRecord(ctx, ks, count, memberBytes, reply, isDeterministic)) return;
   let listBytes = 0;

@@ -2,7 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
+import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -3,7 +3,7 @@
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { NO_WRITER } from '../../engine/api/records/record-sink.ts';
+import { NO_WRITER } from '../../engine/api/records/record-writer.ts';
 import type { Args } from '../../resp/args.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';

@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
+import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
 import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -30,7 +30,8 @@ import { removeExpiredKey } from './records/expired-keys.ts';
 import { KeyChanges } from './records/key-changes.ts';
 import type { KeyVersions } from './records/key-versions.ts';
 import { ModifiedKeys } from './records/modified-keys.ts';
-import type { RecordSink, RecordWriter } from './records/record-sink.ts';
+import type { RecordSink } from './records/record-sink.ts';
+import type { RecordWriter } from './records/record-writer.ts';
 import { type RecordingOperation, Records } from './records/records.ts';
 import type { StreamSink } from './records/stream-sink.ts';
 import { recordDeletion } from './records/value-record.ts';
@@ -702,7 +703,7 @@ export class CommandContext implements RecordingOperation {
 
   /**
    * Records the current value of key argument `arg`, or its absence, as the command's effect. With `isDeterministic`,
-   * only the journals need the value, because the command has read other shards; replicas get the command.
+   * only the journals need the value, because the command has read other shards (`Records.journalInstead`).
    */
   effectValue(arg: number, isDeterministic = false, db: number = this.db): void {
     const records = isDeterministic ? this.records.journalInstead() : this.records;

@@ -38,7 +38,7 @@ export interface CommandSpec extends CommandFacts {
   sharesSteps?: boolean;
   /**
    * The command stores the value of key argument 1 under key argument 2. If the value is large and changes its shard,
-   * it is copied in steps before `run` (SteppedCopy). `replaces` returns true if an existing destination is overwritten.
+   * it is copied in steps before `run` (SteppedCopy). `replaces` returns true if a destination is overwritten.
    */
   copiesValue?: { replaces(args: Args): boolean };
   run?: DataHandler;

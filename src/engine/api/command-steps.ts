@@ -9,7 +9,7 @@ import type { CommandContext } from './command-context.ts';
 export type Steps<Result = void> = Generator<number, Result, void>;
 export const NO_LATCH = -1;
 
-/** The `stepsResult` of a command whose value was copied in steps (CommandSpec.copiesValue). `ctx.build` is the copy. */
+/** The `stepsResult` after a value was copied in steps (CommandSpec.copiesValue). `ctx.build` is the copy. */
 export interface SteppedCopy {
   /** The memory that the copy uses. */
   readonly bytes: number;

@@ -67,7 +67,7 @@ function reserve(
 ): boolean {
   const { args } = ctx;
   if (bytes < MIN_LONG_BYTES || !records.isWanted(ks.shard)) return true;
-  // The replication stream and the durability filter each make their own copy of a record.
+  // `records.stream` and the durability filter each make their own copy of a record.
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);
   const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + MIN_LONG_BYTES;
   if (!canAllocateBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);

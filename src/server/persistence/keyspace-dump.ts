@@ -1,5 +1,5 @@
 /** Writes the keys of a shard as journal records. */
-import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
+import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
 import { recordValue } from '../../engine/api/records/value-record.ts';
 import type { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import type { BaseWriter } from '../../storage/files/journal-file.ts';

@@ -27,7 +27,7 @@ const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
  */
 const RELEASE = '    this.latching.release();\n    if (this.large.active';
 const RELEASE_OF_RUN = 'for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();';
-const BEGIN = 'this.touchHeld(command, args);';
+const BEGIN = 'this.touchHeld(command, args);\n      if (attempt.waits)';
 
 /** Adds a delay between each key lookup and the use of its result, to widen the race window. */
 const SLOW_LOOKUP: Plant = {

@@ -11,7 +11,8 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { keyPositions } from '../spec/command-keys.ts';
 import type { Operation } from './operation.ts';
-import type { RecordSink, RecordWriter } from './record-sink.ts';
+import type { RecordSink } from './record-sink.ts';
+import type { RecordWriter } from './record-writer.ts';
 import { recordDeletion, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;

@@ -12,7 +12,8 @@ import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { DurabilityFilter } from './durability-filter.ts';
 import type { Operation } from './operation.ts';
-import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
+import { RecordSink, writeCommand } from './record-sink.ts';
+import type { RecordWriter } from './record-writer.ts';
 import { FanOut } from './records.ts';
 
 /** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */

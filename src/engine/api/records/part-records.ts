@@ -1,6 +1,6 @@
 /**
  * The records of a value that is journalled in parts (rule "parts count only with their end"). They appear only in
- * journals, never in the replication stream, and they are not commands that a client can send.
+ * journals, and they are not commands that a client can send.
  *
  *   RESTORE.PART sequence index bytes        adds a part (value-parts.ts); index 0 discards the earlier parts
  *   RESTORE.END sequence count key expiry    stores the value of the `count` parts; `expiry` is in Unix ms, or 0
@@ -11,7 +11,7 @@ import { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { Parts } from '../../../storage/keyspace/rdb/value-parts.ts';
-import type { RecordWriter } from './record-sink.ts';
+import type { RecordWriter } from './record-writer.ts';
 
 /**
  * A shard has two independent sequences of parts. `contiguous` is written under one latch acquisition. Any other

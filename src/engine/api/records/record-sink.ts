@@ -16,18 +16,8 @@ import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from './operation.ts';
+import { NO_WRITER, type RecordWriter } from './record-writer.ts';
 import { recordValue } from './value-record.ts';
-
-/** Receives the arguments of one record, in order. Implementations must copy the bytes. */
-export interface RecordWriter {
-  arg(buf: Buffer, start: number, end: number): void;
-  argText(latin1: string): void;
-  argNumber(n: number): void;
-  argBig(n: bigint): void;
-}
-
-/** Ignores the arguments of a record. */
-export const NO_WRITER: RecordWriter = { arg() {}, argText() {}, argNumber() {}, argBig() {} };
 
 /** Receives the records of each operation under its latches, and publishes or discards them together. */
 export abstract class RecordSink {

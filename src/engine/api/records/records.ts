@@ -4,7 +4,8 @@ import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from './operation.ts';
-import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
+import type { RecordSink } from './record-sink.ts';
+import { NO_WRITER, type RecordWriter } from './record-writer.ts';
 import type { StreamSink } from './stream-sink.ts';
 
 /** Writes the same record to several writers. */
@@ -48,7 +49,7 @@ export class FanOut implements RecordWriter {
 /** Forwards each RecordSink call to all sinks of one CommandContext. See RecordSink for the methods. */
 export class Records {
   readonly stream: StreamSink | null;
-  /** The same sinks without the replication stream. */
+  /** The same sinks without `stream`. */
   readonly journals: Records;
   private sinks: readonly RecordSink[];
   private readonly withoutStream: readonly RecordSink[];
@@ -66,13 +67,13 @@ export class Records {
   }
 
   /**
-   * Adds or removes the stream as a sink. `isStreaming` is true if there are replicas. Call it only between operations.
+   * Adds or removes `stream` as a sink. Call it only between operations.
    */
   follow(isStreaming: boolean): void {
     this.sinks = isStreaming ? this.withStream : this.withoutStream;
   }
 
-  /** True if the running operation writes to the replication stream. */
+  /** True if the running operation writes to `stream`. */
   get isStreaming(): boolean {
     return this.sinks !== this.withoutStream;
   }
@@ -98,9 +99,9 @@ export class Records {
   }
 
   /**
-   * Returns the sinks to which a deterministic cross-shard command writes its effects (rule "closed records"). The
-   * replication stream gets the command itself, because a replica has the keys of all shards, and the resulting value
-   * may exceed the replica's output buffer limit. The command must signal a change.
+   * Returns the sinks to which a deterministic cross-shard command writes its effects (rule "closed records").
+   * `stream` gets the command itself, because its readers have the keys of all shards, and the resulting value may
+   * exceed their output buffer limit. The command must signal a change.
    */
   journalInstead(): Records {
     this.isJournalled = true;
@@ -158,7 +159,7 @@ export class Records {
   }
 
   /**
-   * Prepares all sinks, including the replication stream on a replica: that stream accepts no records, but does receive
+   * Prepares all sinks, including `stream` on a replica: that stream accepts no records, but does receive
    * the master's command.
    */
   prepare(shard: number, start: number, end: number): void {

@@ -8,7 +8,8 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { convertToDialect, isStockPayload, mayBeForeign } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
-import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
+import { RecordSink, writeCommand } from './record-sink.ts';
+import type { RecordWriter } from './record-writer.ts';
 import { StagedRecords } from './staged-records.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');

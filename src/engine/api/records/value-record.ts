@@ -9,7 +9,7 @@ import { payloadUpTo } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { partsOfKey } from '../../../storage/keyspace/rdb/value-parts.ts';
 import type { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
 import { SEQUENCE, type StartRecord, writeEnd, writePart } from './part-records.ts';
-import type { RecordWriter } from './record-sink.ts';
+import type { RecordWriter } from './record-writer.ts';
 
 /** A value with a longer DUMP payload is journalled in parts. A shorter value gets a RESTORE, which Redis can read. */
 const MAX_PAYLOAD_BYTES = 64 * 2 ** 20;

@@ -36,8 +36,8 @@ export class JournalledParts {
   }
 
   /**
-   * Publishes the next part, in an operation that holds the shard's latch. `keyHash` is the hash of the destination, the
-   * only key whose readers have to wait for the part. Returns false if there is not enough memory.
+   * Publishes the next part, in an operation that holds the shard's latch. `keyHash` is the hash of the destination,
+   * the only key whose readers have to wait for the part. Returns false if there is not enough memory.
    */
   addNext(ctx: CommandContext, keyHash: number): boolean {
     const { shard } = this.journal;

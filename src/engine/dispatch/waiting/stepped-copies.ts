@@ -32,8 +32,8 @@ export class SteppedCopies {
   }
 
   /**
-   * Works like `Executor.execute`. For a large value, a waiting attempt runs one time slice of the copy. The caller must
-   * then repeat the call with the same `client` until the result is DONE, or call `cancel`.
+   * Works like `Executor.execute`. For a large value, a waiting attempt runs one time slice of the copy. The caller
+   * must then repeat the call with the same `client` until the result is DONE, or call `cancel`.
    */
   execute(client: object, call: CopyCall, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, access, reply } = this.deps;

@@ -114,8 +114,8 @@ export class CopyRun {
   }
 
   /**
-   * Runs steps for one time slice. The call must have been routed again. Returns DONE with the reply written, BUSY (this
-   * thread will be woken), or GATE: call again in the next event loop iteration.
+   * Runs steps for one time slice. The call must have been routed again. Returns DONE with the reply written, BUSY
+   * (this thread will be woken), or GATE: call again in the next event loop iteration.
    */
   advance(gateBits: number, first: Attempt): ExecutionResult {
     const { executor, journals, uptimeMs } = this.deps;
@@ -207,7 +207,7 @@ export class CopyRun {
     return null;
   }
 
-  /** Excludes `bytes` more from `maxmemory`, so that RENAME evicts no key for a value that exists twice only briefly. */
+  /** Excludes `bytes` more from `maxmemory`, so that RENAME evicts no key for its temporary copy. */
   private exempt(bytes: number): void {
     this.exemptBytes += bytes;
     this.deps.access.snapshots[this.to.shard].countHeldByOthers(bytes);

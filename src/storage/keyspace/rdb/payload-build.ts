@@ -62,8 +62,8 @@ export class PayloadBuild {
   }
 
   /**
-   * Starts to copy the value of entry `h` of `from` into `to`. Each step also requires the latch of `from`, and the value
-   * must neither change nor move between steps.
+   * Starts to copy the value of entry `h` of `from` into `to`. Each step also requires the latch of `from`, and the
+   * value must neither change nor move between steps.
    */
   static copying(from: Keyspace, h: number, to: Keyspace): PayloadBuild {
     const type = from.typeOf(h);

@@ -5,7 +5,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../src/engine/api/records/operation.ts';
-import { RecordSink, type RecordWriter } from '../../../../src/engine/api/records/record-sink.ts';
+import { RecordSink } from '../../../../src/engine/api/records/record-sink.ts';
+import type { RecordWriter } from '../../../../src/engine/api/records/record-writer.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
 
