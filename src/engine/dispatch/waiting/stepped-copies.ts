@@ -2,7 +2,7 @@
  * Decides which cross-shard RENAME and COPY commands run in steps (stepped-copy.ts), and queues them.
  *
  * Invariant 1: one stepped copy runs at a time in the process. This bounds the memory that `maxmemory` does not count,
- *              gives each journal a single stepped sequence of parts, and leaves time for snapshots between sequences.
+ *              and gives each journal a single stepped sequence of parts.
  */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
@@ -17,6 +17,8 @@ export class SteppedCopies {
   private current: CopyRun | null = null;
   /** The client whose command `current` runs, or null. */
   private client: object | null = null;
+  /** For each waiting call whose value has turned out to be large: how many copies the call has started. */
+  private readonly starts = new WeakMap<CopyCall, number>();
 
   constructor(deps: SteppedCopyDeps, cleanup: DeferredCleanup) {
     this.deps = deps;
@@ -33,25 +35,38 @@ export class SteppedCopies {
 
   /**
    * Works like `Executor.execute`. For a large value, a waiting attempt runs one time slice of the copy. The caller
-   * must then repeat the call with the same `client` until the result is DONE, or call `cancel`.
+   * must then call again with the same `client` and `call` until the result is DONE, or call `cancel`.
    */
   execute(client: object, call: CopyCall, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor, access, reply } = this.deps;
+    const { executor, reply } = this.deps;
     if (!this.isRunning(client)) {
       const { command, args, db, noTouch } = call;
+      // A queued call is retried after each slice of the running copy, so it must not measure its value again.
+      if (this.starts.has(call) && !this.requestTurn()) {
+        if (attempt.priority) executor.latching.leavePriority();
+        return BUSY;
+      }
       const acquired = executor.acquire(true, gateBits, attempt);
       if (acquired !== DONE) return acquired;
       if (!needsSteps(executor.ctx, call))
         return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
       executor.latching.release();
       if (!attempt.waits) return GATE;
-      if (this.current !== null || !access.copyLock.request()) return BUSY;
-      this.current = new CopyRun(this.deps, { command, args: args.copyOwned(), db, noTouch });
+      const restarts = this.starts.get(call) ?? 0;
+      const hasTurn = this.requestTurn();
+      this.starts.set(call, restarts + Number(hasTurn));
+      if (!hasTurn) return BUSY;
+      this.current = new CopyRun(this.deps, { command, args: args.copyOwned(), db, noTouch }, restarts);
       this.client = client;
     }
     const outcome = this.current!.advance(gateBits, attempt);
     if (outcome === DONE) this.cancel(client);
     return outcome;
+  }
+
+  /** Returns true if a copy may start now. Otherwise this thread is woken when the running copy has ended. */
+  private requestTurn(): boolean {
+    return this.current === null && this.deps.access.copyLock.request();
   }
 
   /** Ends the client's copy, if it has one. Another call of `execute` starts over. */
@@ -65,9 +80,9 @@ export class SteppedCopies {
   private *finish(copy: CopyRun): CleanupSteps {
     yield* copy.cleanUp();
     this.current = null;
-    this.releaseUnusedLock();
     // Retry the commands that wait for the key lock, or for their own copy.
     this.deps.access.wakeWorkers();
+    this.releaseUnusedLock();
   }
 
   /** Passes the copy lock on if no command has taken it. Call it after retrying the waiting commands. */

@@ -101,14 +101,15 @@ export class CopyRun {
   /** The memory of the copy, as long as `maxmemory` does not count it. */
   private exemptBytes = 0;
   private parts: JournalledParts | null = null;
-  private restarts = 0;
+  private restarts: number;
 
-  /** The call must own its arguments. */
-  constructor(deps: SteppedCopyDeps, call: CopyCall) {
+  /** The call must own its arguments. `restarts` is the number of its earlier, cancelled copies. */
+  constructor(deps: SteppedCopyDeps, call: CopyCall, restarts: number) {
     const { ctx } = deps.executor;
     this.deps = deps;
     this.ctx = ctx;
     this.call = call;
+    this.restarts = restarts;
     this.from = ctx.spaces[ctx.shardOfArg[SOURCE]];
     this.to = ctx.spaces[ctx.shardOfArg[DESTINATION]];
   }

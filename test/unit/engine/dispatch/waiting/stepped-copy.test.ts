@@ -2,7 +2,7 @@
  * Runs a cross-shard RENAME or COPY of a large value one step at a time, with other events between the steps. A Raft
  * follower applies the journals, and must always have the leader's data.
  */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { ERR } from '../../../../../src/engine/api/errors.ts';
 import { MISSING_PARTS } from '../../../../../src/engine/api/records/part-records.ts';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/shard-maintenance.ts';
@@ -271,6 +271,26 @@ test('a group with older members gets the value as one record', () => {
   const pair = new Pair(VALUES.list(), VERSION_WITH_PARTS - 1);
   expect(pair.finish(pair.begin('RENAME', 'b', 'a'))).toBe(OK);
   expect(pair.entries.map((entry) => entry.includes('RESTORE.'))).toEqual([false]);
+});
+
+test('the command finishes even if a pause cancels each of its copies', () => {
+  const pair = new Pair();
+  const client = pair.begin('RENAME', 'b', 'a');
+  pair.stepUntil(() => {
+    pair.worker.access.setState(STATE.pausedWrites, pair.isLocked);
+    return client.replies.length > 0;
+  });
+  expect(pair.finish(client)).toBe(OK);
+});
+
+test('a queued copy does not measure its value again while it waits', () => {
+  const pair = new Pair();
+  const clients = times(3, (n) => pair.begin('COPY', 'b', `{a}${n}`));
+  pair.stepInto('building');
+  const measure = vi.spyOn(pair.worker.access.spaces[0], 'memoryOf');
+  pair.stepInto('journalling');
+  expect(measure).toHaveBeenCalledTimes(0);
+  expect(clients.map((client) => pair.finish(client))).toEqual(times(3, () => ':1\r\n'));
 });
 
 test('workers take turns, also after a waiting client has left', () => {
