@@ -13,6 +13,8 @@ const REST_FACTOR = 9;
 /** The REST_FACTOR delay ends early when the data has shrunk to this fraction of its peak size. */
 const SHRUNK_SHARE = 0.75;
 const POSTPONE_MS = 250;
+/** An urgent snapshot retries sooner, because the gaps between values that are journalled in parts can be short. */
+const URGENT_POSTPONE_MS = 5;
 /** A snapshot becomes urgent when the log has grown by this multiple of `snapshotAfterBytes`. */
 const URGENT_FACTOR = 2;
 const NO_DATA = 'this node has discarded its data';
@@ -202,7 +204,7 @@ export class RegionSnapshots {
     store.discard(draft.path);
     this.draft = null;
     this.waiting.push(...draft.waiting);
-    this.postponedUntilMs = host.nowMs() + POSTPONE_MS;
+    this.postponedUntilMs = host.nowMs() + (this.isUrgent(host.nowMs()) ? URGENT_POSTPONE_MS : POSTPONE_MS);
   }
 
   private drop(draft: Draft, error: Error | null): void {
