@@ -236,13 +236,18 @@ export function isPaused(flagBits: number, bits: number): boolean {
 
 const BLOCKING_WRITE = FLAG.blocking | FLAG.write;
 
+/** Returns true for the flags of BLPOP and similar commands, whose reply hands an element over to the client. */
+export function isBlockingPop(flagBits: number): boolean {
+  return (flagBits & BLOCKING_WRITE) === BLOCKING_WRITE;
+}
+
 /**
  * Returns true if a command that has to wait before it starts is discarded when its client disconnects. As in Redis,
  * this applies to a command that a client pause delays. It also applies to BLPOP and similar commands in every wait,
  * because their element would be lost (rule "a disconnect cancels only blocked commands").
  */
 export function isPostponed(flagBits: number, bits: number): boolean {
-  return isPaused(flagBits, bits & PAUSE_BITS) || (flagBits & BLOCKING_WRITE) === BLOCKING_WRITE;
+  return isPaused(flagBits, bits & PAUSE_BITS) || isBlockingPop(flagBits);
 }
 
 // ---- eligibility for the other execution paths

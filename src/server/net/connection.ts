@@ -27,9 +27,11 @@
  *              is scheduled.
  */
 
+import type { Command } from '../../engine/api/command.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
+import { isBlockingPop } from '../../engine/dispatch/gate.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
@@ -113,7 +115,7 @@ export class Connection implements Peer, OutputOwner {
     const { counters } = this.thread;
     counters[COUNTER.netInputBytes] += end - start;
     counters[COUNTER.readsProcessed]++;
-    if (this.ending || this.closed) return false;
+    if (this.ending || this.closed) return this.acceptsInput;
     this.thread.clientRecords.countRead(this.session.record, end - start);
     const { input } = this;
     if (this.isPaused) {
@@ -170,8 +172,8 @@ export class Connection implements Peer, OutputOwner {
    * input.
    */
   private get acceptsInput(): boolean {
-    if (this.ending || this.closed) return false;
     const { session } = this;
+    if (this.ending || this.closed) return !this.closed && session.isBlocked;
     // A local socket reports a disconnect without being read, so backpressure still applies to a postponed command.
     if (session.isBlocked && !(session.isPostponed && this.isLocal)) return true;
     if (session.parked && this.input.bytes + this.parkedBytes < READ_AHEAD_BYTES) return true;
@@ -302,6 +304,7 @@ export class Connection implements Peer, OutputOwner {
         if (args.count === 0) continue;
         untilClock -= ran === 0 ? 1 : ran;
         this.timer.lastArgs = args;
+        if (ran === 0 && this.inputEnded && this.endsBefore(pipeline.commands[i])) return end;
         if (ran === 0 && dispatcher.dispatchCommand(session, pipeline.commands[i], args) !== ANSWERED) {
           this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
           return pos;
@@ -654,15 +657,26 @@ export class Connection implements Peer, OutputOwner {
 
   /** Ends the connection if no further command will run (rule "a disconnect cancels only blocked commands"). */
   private endIfDone(): void {
-    if (this.ending) return this.endAfterOutput();
-    if (!this.inputEnded) return;
+    if (this.inputEnded && !this.closed) this.endInput();
+    if (this.ending) this.endAfterOutput();
+  }
+
+  /** Discards a blocked command, and sets `ending` unless commands are left to run. */
+  private endInput(): void {
     const { isBlocked, parked, busyState, blocked, server } = this.session;
     // If another thread has already served the client, wait for the reply: a half-closed client still reads it.
     if (blocked !== null && !server.blocked.cancel(blocked)) return;
-    if (isBlocked && busyState === undefined) return this.close();
-    if (!isBlocked && (parked || this.hasBacklog)) return;
+    if (!isBlocked && !this.ending && (parked || this.hasBacklog)) return;
+    // A session without a peer loses its parked command, while the replies to earlier commands are still sent.
+    if (isBlocked && busyState === undefined) this.session.peer = null;
     busyState?.endInput();
-    this.endAfterOutput();
+    this.ending = true;
+  }
+
+  /** Ends the connection, and returns true, if `command` would pop an element for a client that has left. */
+  private endsBefore(command: Command | null): boolean {
+    this.ending ||= command !== null && this.session.multi === null && isBlockingPop(command.flagBits);
+    return this.ending;
   }
 
   /**

@@ -48,11 +48,13 @@ async function connect() {
   const socket = target.protocol === 'tls' ? (await connectTls(0, { socket: tcp })).on('error', () => {}) : tcp;
   const address = ` addr=127.0.0.1:${tcp.localPort} `;
   const closed = new Promise((resolve) => socket.on('close', resolve));
-  const send = (text: string) => new Promise((resolve) => socket.write(encode(parse(text)), resolve));
+  const write = (bytes: Buffer | string) => new Promise((resolve) => socket.write(bytes, resolve));
+  const send = (text: string) => write(encode(parse(text)));
   await Promise.all([send('PING'), once(socket, 'data')]);
   let received = '';
   socket.pause().on('data', (bytes) => (received += bytes));
   return {
+    write,
     send,
     async leave(ending: (typeof ENDINGS)[number]): Promise<void> {
       if (ending === 'half-close') return new Promise((resolve) => socket.resume().end(resolve));
@@ -223,11 +225,38 @@ function testTable(scopes: readonly Scope[], start: () => Promise<Target>): void
       await client.send(`${increments(400)}; BRPOP @empty 0; RPOP @jobs`);
       await client.leave(ending);
       await endWait();
-      await client.untilRemoved();
+      const replies = await client.untilRemoved();
       expect(await outcome()).toEqual([1, 400]);
+      if (ending === 'half-close' && target.protocol !== 'http') expect(replies.slice(-6)).toBe(':400\r\n');
+    });
+
+    test('cancels a blocked command that is followed by a protocol error', async ({ skip }) => {
+      skip(target.protocol === 'http');
+      const client = await connect();
+      const refill = await emptyQueue();
+      await client.write('BRPOP {t}jobs 0\r\n*1\r\nx\r\n');
+      await untilInfo('blocked_clients', (count) => count === 1);
+      await client.leave(ending);
+      await client.untilRemoved().finally(refill);
+      expect(await outcome()).toEqual([1, 0]);
     });
 
     if (!scopes.includes('standalone')) return;
+
+    test.each([
+      ['a locked key', keyLock],
+      ['snapshot memory', snapshotMemory],
+    ])('cancels BRPOP behind a command that waits for %s', async (_title, wait) => {
+      const client = await connect();
+      const endWait = await wait();
+      await client.send('RPUSH @jobs next; BRPOP @jobs 0; INCR @after');
+      await passTurns();
+      await client.leave(ending);
+      await passTurns();
+      await endWait();
+      await client.untilRemoved();
+      expect(await outcome()).toEqual([2, 0]);
+    });
 
     test('does not cancel commands that arrive during a wait, beyond those that the server reads ahead', async () => {
       const client = await connect();

@@ -124,6 +124,7 @@ export class LeaderRequests implements LinkEvents {
    * that has disconnected. No request may be added afterwards.
    */
   endInput(): void {
+    if (this.hasInputEnded) return;
     this.hasInputEnded = true;
     this.schedule();
   }
