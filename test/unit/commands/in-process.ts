@@ -205,6 +205,9 @@ class RecordingJournal {
     return 0;
   }
 
+  /** Records are complete when they are published. */
+  drain(): void {}
+
   /** There are no blocks to release. */
   releaseWritten(): void {}
 }
@@ -493,7 +496,8 @@ export class InProcess {
     const wasParked = session.parked;
     this.dispatcher.dispatch(session, this.args);
     const last = COMMANDS.byId[session.lastCommand];
-    if (session.parked && !wasParked && (last?.payloadArg > 0 || last?.hasSteps)) this.finishSteps(session);
+    if (session.parked && !wasParked && (last?.payloadArg > 0 || last?.hasSteps || last?.copiesValue))
+      this.finishSteps(session);
     if (session.lastCommand >= 0) this.unsaid.afterCommand(COMMANDS.byId[session.lastCommand], this.args);
     this.executor.batch.clear();
     const out = this.reply.buf.subarray(start, this.reply.pos);

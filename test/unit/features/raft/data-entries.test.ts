@@ -64,7 +64,7 @@ describe('a log entry', () => {
     for (let i = 0; i < 20; i++) leader.send('SADD', A, ...Array.from({ length: 500 }, (_, n) => `member ${i} ${n}`));
     follower.apply(leader.cut());
     const liveBytes = worker.access.liveBytes();
-    leader.send('COPY', A, B);
+    leader.send('SUNIONSTORE', B, A);
     const entry = leader.cut()!;
     let steps = 0;
     for (; applier.prepare(entry, ALL, false, () => false) === GATE; steps++)
