@@ -122,6 +122,28 @@ export class OrderedTree extends TreeNodes {
     this.insertAt(root, leaf, index, key, entry);
   }
 
+  /** Works like `append` for each of the sorted `entries`, but updates the inner nodes only once per leaf. */
+  appendAll(root: number, entries: Int32Array, keyOf: (entry: number) => number): void {
+    for (let next = 0; next < entries.length; ) {
+      // `append` adds a leaf if necessary, and announces the changes of the root and the last leaf.
+      this.append(root, keyOf(entries[next]), entries[next++]);
+      const leaf = this.descendToLast(root);
+      const words = this.i32[leaf >>> SEGMENT_SHIFT];
+      const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+      const at = (leaf & OFFSET_MASK) << 2;
+      const filled = words[at + FILLED];
+      const capacity = words[at + CAPACITY];
+      const count = Math.min(capacity - filled, entries.length - next);
+      for (let i = filled; i < filled + count; i++, next++) {
+        keys[(at >> 1) + HEADER_F64 + i] = keyOf(entries[next]);
+        words[at + HEADER_WORDS + capacity * 2 + i] = entries[next];
+      }
+      words[at + FILLED] += count;
+      this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT] += count;
+      this.addToCounts(count);
+    }
+  }
+
   /**
    * Inserts an element at `index` of `leaf`, which must be the leaf that the last descent reached, or 0 if the tree is
    * empty.

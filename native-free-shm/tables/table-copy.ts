@@ -29,16 +29,34 @@ export function copyBlock(from: Arena, block: number, to: Arena): number {
   return copy;
 }
 
+/** Replaces each block of arena `from` by its copy in arena `to`, like `copyBlock`. */
+export function copyBlocks(from: Arena, blocks: Int32Array, to: Arena): void {
+  for (let i = 0; i < blocks.length; i++) blocks[i] = copyBlock(from, blocks[i], to);
+}
+
 /** The entries to copy: a started TableWalk or TreeWalk. */
 interface EntryWalk {
   readonly count: number;
   next(): number;
 }
 
+/** Copies the entries of one kind of table. */
+interface EntryCopier {
+  /** Returns the memory that the blocks of a source entry use. */
+  bytesOf(entry: number): number;
+  /**
+   * Replaces each source entry by its copy. The entries use `bytes` in total. Must first reserve the memory for the
+   * copies and their insertion, and may throw then.
+   */
+  copyAll(entries: Int32Array, bytes: number): void;
+}
+
 /** Fills one empty table. */
 export class TableCopy {
   /** Receives the prefetched words, so that the compiler cannot remove their loads. */
   seen = 0;
+  /** The bytes of the entries that the current step has copied. */
+  private stepBytes = 0;
   private readonly from: Arena;
   private readonly to: Arena;
   private readonly table: HashTable;
@@ -55,20 +73,15 @@ export class TableCopy {
     this.root = root;
   }
 
-  /**
-   * Inserts the result of `copyEntry` for each entry of `walk`, and yields after a few KiB. Each step needs the latches
-   * of both arenas. `copyEntry` must first reserve the memory for the copy and its insertion, and may throw then.
-   */
-  *steps(walk: EntryWalk, copyEntry: (entry: number) => number): Generator<void, void> {
-    const { to, table, root } = this;
-    while (table.prepareStep(root, walk.count, BUCKETS_PER_STEP)) yield;
-    let endBytes = to.liveBytes() + BYTES_PER_STEP;
+  /** Inserts a copy of each entry of `walk`, and yields after a few KiB. A step needs the latches of both arenas. */
+  *steps(walk: EntryWalk, copier: EntryCopier): Generator<void, void> {
+    while (this.table.prepareStep(this.root, walk.count, BUCKETS_PER_STEP)) yield;
     for (let count = this.prefetch(walk); count > 0; count = this.prefetch(walk)) {
       for (let next = 0; next < count; ) {
-        next = this.insert(next, count, endBytes, copyEntry);
-        if (to.liveBytes() < endBytes) continue;
+        next = this.insert(next, count, copier);
+        if (this.stepBytes < BYTES_PER_STEP) continue;
         yield;
-        endBytes = to.liveBytes() + BYTES_PER_STEP;
+        this.stepBytes = 0;
       }
     }
   }
@@ -88,10 +101,15 @@ export class TableCopy {
     return count;
   }
 
-  /** Inserts the batch from index `next` on, until the arena has `endBytes` live bytes. Returns the next index. */
-  private insert(next: number, count: number, endBytes: number, copyEntry: (entry: number) => number): number {
-    for (; next < count && this.to.liveBytes() < endBytes; next++)
-      this.table.insert(this.root, this.hashes[next], copyEntry(this.entries[next]));
-    return next;
+  /** Inserts the batch from index `first` on, until the step is full. Returns the next index. */
+  private insert(first: number, count: number, copier: EntryCopier): number {
+    const { entries, hashes, table, root } = this;
+    let end = first;
+    let bytes = 0;
+    while (end < count && this.stepBytes + bytes < BYTES_PER_STEP) bytes += copier.bytesOf(entries[end++]);
+    this.stepBytes += bytes;
+    copier.copyAll(entries.subarray(first, end), bytes);
+    for (let i = first; i < end; i++) table.insert(root, hashes[i], entries[i]);
+    return end;
   }
 }

@@ -93,9 +93,12 @@ function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<v
   sink.keep({ root: fields.table.create(), encoding: HASH_ENCODING.table });
   const walk = new TableWalk(new LiveView(from.arena));
   walk.start(root);
-  yield* new TableCopy(from.arena, sink.ks.arena, fields.table, sink.root).steps(walk, (entry) => {
-    sink.reserve(from.values.hashes.fields.entryBytes(entry));
-    return fields.copyEntry(from.arena, entry);
+  yield* new TableCopy(from.arena, sink.ks.arena, fields.table, sink.root).steps(walk, {
+    bytesOf: (entry) => from.values.hashes.fields.entryBytes(entry),
+    copyAll(entries, bytes) {
+      sink.reserve(bytes);
+      for (let i = 0; i < entries.length; i++) entries[i] = fields.copyEntry(from.arena, entries[i]);
+    },
   });
 }
 

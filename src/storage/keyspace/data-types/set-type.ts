@@ -1,7 +1,7 @@
 /** Sets as a DataType. */
 
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { copyBlock, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
+import { copyBlocks, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { reused } from '../../../env/module-state.ts';
 import { SET_ENCODING, SetCursor, Sets } from '../../types/sets/set-value.ts';
@@ -44,9 +44,12 @@ function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<v
   sink.keep({ root: values.sets.table.create(), encoding: SET_ENCODING.table });
   const walk = new TableWalk(new LiveView(from.arena));
   walk.start(root);
-  yield* new TableCopy(from.arena, arena, values.sets.table, sink.root).steps(walk, (entry) => {
-    sink.reserve(from.arena.blockBytes(entry));
-    return copyBlock(from.arena, entry, arena);
+  yield* new TableCopy(from.arena, arena, values.sets.table, sink.root).steps(walk, {
+    bytesOf: (entry) => from.arena.blockBytes(entry),
+    copyAll(entries, bytes) {
+      sink.reserve(bytes);
+      copyBlocks(from.arena, entries, arena);
+    },
   });
 }
 

@@ -2,7 +2,7 @@
 
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { copyBlock, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
+import { copyBlocks, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 import { formatG17 } from '../../../resp/numbers.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
@@ -98,13 +98,16 @@ function* cloneIndex(from: Keyspace, root: number, sink: ValueSink): Generator<v
   values.sortedSets.create(Number.POSITIVE_INFINITY, 0);
   sink.keep(values.sortedSets);
   const tree = index.treeOf(sink.root);
+  const scoreOf = (entry: number): number => index.scoreOf(entry);
   const walk = new TreeWalk(new LiveView(from.arena));
   walk.start(from.values.sortedSets.index.treeOf(root));
-  yield* new TableCopy(from.arena, arena, index.table, index.tableOf(sink.root)).steps(walk, (entry) => {
-    sink.reserve(from.arena.blockBytes(entry));
-    const copy = copyBlock(from.arena, entry, arena);
-    index.tree.append(tree, index.scoreOf(copy), copy);
-    return copy;
+  yield* new TableCopy(from.arena, arena, index.table, index.tableOf(sink.root)).steps(walk, {
+    bytesOf: (entry) => from.arena.blockBytes(entry),
+    copyAll(entries, bytes) {
+      sink.reserve(bytes);
+      copyBlocks(from.arena, entries, arena);
+      index.tree.appendAll(tree, entries, scoreOf);
+    },
   });
 }
 

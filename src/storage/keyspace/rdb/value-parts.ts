@@ -14,7 +14,7 @@ import { EXACT_DIALECT } from './dialects.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
 /** A part ends after the element that takes it to MIN_PART_BYTES. A long element is split at MAX_PART_BYTES. */
-const MIN_PART_BYTES = 16 * 1024;
+const MIN_PART_BYTES = 64 * 1024;
 export const MAX_PART_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
