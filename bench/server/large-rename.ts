@@ -2,7 +2,7 @@
  * Measures a RENAME that takes a large value to another shard: its duration, its CPU time, and how long a client of
  * other keys in the same two shards waits meanwhile.
  *
- *   npm run bench -- rename [--rounds 7] [--only <pattern>]
+ *   npm run bench -- rename [--rounds 3] [--only <pattern>]
  *     [--shards 2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -60,7 +60,7 @@ async function measure({ process: server }: RunningServer, commands: Iterable<Co
 }
 
 const { values } = parseArgs({
-  options: { ...LINEUP_OPTIONS, rounds: { type: 'string', default: '7' }, only: { type: 'string', default: '' } },
+  options: { ...LINEUP_OPTIONS, rounds: { type: 'string', default: '3' }, only: { type: 'string', default: '' } },
 });
 const rounds = positiveNumber('rounds', values.rounds);
 const specs = await chooseServers(values);

@@ -72,7 +72,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   // (docs/guide/memory.md).
   'native-free-shm/snapshots/undo-log.ts': 10,
   'src/engine/api/records/dialect-records.ts': 1,
-  'src/engine/api/records/durability-filter.ts': 4,
+  'src/engine/api/records/durability-filter.ts': 3,
   'src/engine/api/records/modified-keys.ts': 1,
   'src/engine/api/records/staged-records.ts': 1,
   'src/engine/api/session/hot-keys.ts': 1,

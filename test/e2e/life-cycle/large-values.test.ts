@@ -148,17 +148,18 @@ test.each([
 );
 
 test.each([
-  ['HSET b f', 'HGET a f'],
-  ['XADD b 1-1 f', 'XRANGE a - +'],
+  ['HSET b f', ELEMENT_MB, 'HGET a f'],
+  // XADD reserves twice the size of its entry within one segment.
+  ['XADD b 1-1 f', Math.min(ELEMENT_MB, 500), 'XRANGE a - +'],
 ])(
-  `%s with one element of ${ELEMENT_MB} MB survives RENAME and a kill`,
+  '%s with one element of %i MB survives RENAME and a kill',
   { timeout: TIMEOUT_MS },
-  async (write, read) => {
+  async (write, megabytes, read) => {
     const server = await start();
     const client = await server.connect();
-    await client.must(...write.split(' '), Buffer.alloc(ELEMENT_MB * 1e6, 'abcdefg'));
+    await client.must(...write.split(' '), Buffer.alloc(megabytes * 1e6, 'abcdefg'));
     await client.must('RENAME', 'b', 'a');
     const reply = await (await (await killAndRestart(server)).connect()).callRaw(read.split(' '));
-    expect(reply.subarray(-2 - ELEMENT_MB * 1e6, -2).equals(Buffer.alloc(ELEMENT_MB * 1e6, 'abcdefg'))).toBe(true);
+    expect(reply.subarray(-2 - megabytes * 1e6, -2).equals(Buffer.alloc(megabytes * 1e6, 'abcdefg'))).toBe(true);
   },
 );

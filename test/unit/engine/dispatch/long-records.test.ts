@@ -45,8 +45,6 @@ test.each([
   ['ZRANGESTORE', near, sorted, '0x0', '+inf', 'BYSCORE'],
   ['GEOSEARCHSTORE', near, sorted, 'FROMLONLAT', 0, 0, 'BYRADIUS', 500, 'km', 'STOREDIST'],
   ['SORT', list, 'ALPHA', 'STORE', near],
-  ['COPY', string, far],
-  ['COPY', set, far],
   ['LMOVE', list, far, 'LEFT', 'LEFT'],
   ['LMOVEM', list, far, 'LEFT', 'LEFT'],
   ['SPOP', popped, 300],
@@ -62,6 +60,16 @@ test.each([
   limitJournals(Infinity);
   expect(send(...words)[0]).not.toBe('-');
   expect(state()).not.toEqual(before);
+});
+
+test.each([string, set])('COPY %s in a transaction gets OOM while the journal has no memory', (source) => {
+  limitJournals(Infinity);
+  send('DEL', far);
+  const copy = () => [send('MULTI'), send('COPY', source, far), send('EXEC')].at(-1);
+  limitJournals(1.5 * MIB);
+  expect([copy(), send('EXISTS', far)]).toEqual([`*1\r\n-${ERR.OOM}\r\n`, ':0\r\n']);
+  limitJournals(Infinity);
+  expect(copy()).toBe('*1\r\n:1\r\n');
 });
 
 test('JSON.SET asks for the length that its numbers have after FPHA', () => {
