@@ -122,14 +122,21 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await runLines(skein, `CONFIG SET repl-dialect ${dialect}`);
     await follow(skein, second);
     await follow(skein, peer);
-    await runLines(skein, TIMED_HASH, 'COPY h {b}h', ...NACKED_STREAM, 'COPY s {a}s', `WAIT 2 ${TIMEOUT_MS}`);
+    await runLines(skein, TIMED_HASH, ...NACKED_STREAM, 'COPY s {a}s');
+    for (const key of ['h', 's']) {
+      const reply = await skein.client.callRaw(['DUMP', key]);
+      await skein.client.must('RESTORE', `{b}${key}`, 0, reply.subarray(reply.indexOf('\n') + 1, -2));
+    }
+    await runLines(skein, `WAIT 2 ${TIMEOUT_MS}`);
     for (const side of [peer, second]) expect(await expiryOf(side, '{b}h')).toBe(FAR);
     const owners = async ({ client }: Side) =>
       Promise.all(
-        ['s', '{a}s'].map(async (key) => String(await client.must('XPENDING', key, 'g', '-', '+', 1)).split(',')[1]),
+        ['s', '{a}s', '{b}s'].map(
+          async (key) => String(await client.must('XPENDING', key, 'g', '-', '+', 1)).split(',')[1],
+        ),
       );
-    expect(await owners(second)).toEqual(['', '']);
-    expect(await owners(peer)).toEqual(['alice', 'nacked']);
+    expect(await owners(second)).toEqual(['', '', '']);
+    expect(await owners(peer)).toEqual(['alice', 'alice', 'nacked']);
     expect(await infoField(peer.client, 'unexpected_error_replies')).toBe('0');
     expect(await infoField(skein.client, 'dialect_omissions')).toBe('2');
   });
