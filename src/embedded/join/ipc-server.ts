@@ -8,11 +8,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { pause } from '../../env/pauses.ts';
 import { randomHex } from '../../env/random.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { Connection } from '../../server/net/connection.ts';
-import { SinkSocket } from '../../server/net/local-socket.ts';
+import { MAX_DELIVERY_MS, SinkSocket } from '../../server/net/local-socket.ts';
 import { TOO_MANY } from '../../server/net/refused-connections.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { relay } from '../adapters/relay.ts';
@@ -107,12 +108,17 @@ export class IpcServer {
   /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */
   serve(served: Served): void {
     this.served = served;
-    served.acceptor.featureParts.push({
-      beforeStop: async () => {
-        for (const connection of this.connections.keys()) this.sendGoaway(connection);
-      },
-    });
+    served.acceptor.featureParts.push({ beforeStop: () => this.closeConnections() });
     this.serveWaiting();
+  }
+
+  /** Sends GOAWAY on all connections, and waits until the joiners have read the replies that precede it. */
+  private async closeConnections(): Promise<void> {
+    const { uptimeMs } = this.host.clock;
+    const endMs = uptimeMs() + MAX_DELIVERY_MS;
+    const isDelivering = (socket: net.Socket): boolean => socket.writableEnded && socket.writableLength > 0;
+    for (const connection of this.connections.keys()) this.sendGoaway(connection);
+    while (this.sockets.values().some(isDelivering) && uptimeMs() < endMs) await pause(1);
   }
 
   private async receive(socket: net.Socket): Promise<void> {

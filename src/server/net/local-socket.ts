@@ -4,6 +4,9 @@
  */
 import type { Session } from '../../engine/api/session/session.ts';
 
+/** The maximum time for which an embedded server that stops waits until its application has read the last replies. */
+export const MAX_DELIVERY_MS = 5000;
+
 export interface ReplySink {
   /**
    * Receives buf[start, end), which contains complete replies. Returns true if the buffer may be reused, or false if

@@ -3,6 +3,7 @@
 import type { Server, Socket } from 'node:net';
 import type { PortKind } from '../../config/listeners.ts';
 import { listenUnix } from '../net/listener.ts';
+import { MAX_DELIVERY_MS } from '../net/local-socket.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { CoreToWorker } from '../threads/thread-messages.ts';
 import { endIfIdle } from './worker-end.ts';
@@ -31,7 +32,16 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
       host.soon(finish);
       return;
     }
+    closeClients(host.clock.uptimeMs() + MAX_DELIVERY_MS);
+  };
+
+  /**
+   * Closes the connections. The application's own connections first deliver their output, until the uptime `endMs`,
+   * because a reply can contain a popped element, and no kernel buffer keeps it after the server has stopped.
+   */
+  const closeClients = (endMs: number): void => {
     clients.endAll();
+    if (clients.hasOwnClients && host.clock.uptimeMs() < endMs) return void host.after(1, () => closeClients(endMs));
     for (const part of featureParts) part.stop?.();
     doorbell.close();
     control.send({ kind: 'stopped' });

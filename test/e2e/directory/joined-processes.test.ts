@@ -8,7 +8,7 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
-import { nextIteration } from '../../../src/env/pauses.ts';
+import { nextIteration, sleep } from '../../../src/env/pauses.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -154,6 +154,17 @@ describe('a take-over', () => {
     else expect(await popped).toEqual(UNKNOWN);
     await server.close();
     expect(readdirSync(dir).filter((name) => !name.endsWith('.lock'))).toEqual(['appendonlydir']);
+  });
+
+  test('delivers an element that was popped just before the owner closed, to a process that reads late', async () => {
+    const { owner, server, db } = await pair();
+    const popped = db.async.blpop('jobs', 0);
+    await waitUntil('BLPOP', () => info(server, 'blocked_clients') === '1');
+    const closed = owner.run("db.rpush('jobs', 'x'.repeat(8e6)), server.close()");
+    // Keep this thread busy while the owner stops, so that the reply, which exceeds the socket's buffer, stays unread.
+    sleep(1000);
+    await closed;
+    expect((await popped)?.element.length).toBe(8e6);
   });
 
   test.each(["dieBefore('INCRBY')", "dieAfter(':1000')"])('runs a write once: %s', async (death) => {

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
 import type { Db, Transaction } from '../../../src/embedded/db/db-api.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
-import { nextIteration } from '../../../src/env/pauses.ts';
+import { nextIteration, sleep } from '../../../src/env/pauses.ts';
 import { expectAbortsToLoseNothing, POPS } from '../../support/aborted-pops.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -286,8 +286,12 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     const job = 'x'.repeat(2_000_000);
     const pops = Promise.allSettled(Array.from({ length: 8 }, () => db.async.blpop('jobs', 0)));
     await waitUntil('the pops wait', () => String(db.call('INFO', 'clients')).includes('blocked_clients:8'));
-    db.rpush('jobs', [job, job, job, job]);
-    await server.close();
+    server.db.rpush('jobs', [job, job, job, job]);
+    const closing = server.close();
+    await nextIteration();
+    // Keep this thread busy while the server stops, so that the replies, which exceed every buffer, stay unread.
+    sleep(1000);
+    await closing;
     const received = (await pops).filter(({ status }) => status === 'fulfilled');
     expect(received.length + (await open({ dir })).db.llen('jobs')).toBe(4);
   });
