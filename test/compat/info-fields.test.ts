@@ -101,7 +101,7 @@ test.each([
   ['redis_exporter', EXPORTER],
   ['RedisInsight', REDIS_INSIGHT],
   ['Another Redis Desktop Manager', ANOTHER_REDIS_DESKTOP_MANAGER],
-])('fields that %s reads', (_tool, list) => {
+])('INFO has the fields that %s reads, except those listed as omitted', (_tool, list) => {
   const server = new InProcess();
   server.run('SET', 'k', 'v');
   const found = new Set(fieldsOf(server.run('INFO', 'everything')));

@@ -58,11 +58,11 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
     'PFADD p 1; PFADD p 2; PFMERGE p q; GEOADD g 1 1 a; GEORADIUS g 1 1 1 km STORE p; ZRANGESTORE p g 0 -1; SET i 1; INCREX i',
     'MSETEX 2 a 1 b 2 EX 100; MSETEX 2 a 1 b 2 KEEPTTL; MSETEX 2 a 1 a 2 PX 100000',
     'HSETEX h EX 100 FIELDS 1 a 1; HSETEX h PXAT 1 FIELDS 1 b 1; HSETEX h PXAT 1 FIELDS 1 a 1; HSETEX h PXAT 1 FIELDS 1 a 1; EXISTS h',
-  ])('events of %s', async (lines) => {
+  ])('keyspace events are the same for %s', async (lines) => {
     await sameOnBoth((client, server) => withEvents(client, server, commandsOf(lines)));
   });
 
-  test('the letter of arrays is accepted, and those of subkeys are refused with the reason', async () => {
+  test('notify-keyspace-events accepts the array flag, and refuses subkey flags with a reason', async () => {
     const set = (letters: string) => `CONFIG SET notify-keyspace-events ${letters}; CONFIG GET notify-keyspace-events`;
     const lines = ['KEa', 'cagKE', 'g$lshzxetdaKE', 'aAK', 'EAnoc'].map(set).join('; ');
     await sameOnBoth((client) => client.pipeline(commandsOf(lines)));
@@ -70,7 +70,7 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
     expect(String(refusal)).toMatch(/^-ERR .*does not support subkey notifications/);
   });
 
-  test('events of RESTORE', async () => {
+  test('RESTORE over a key of another type emits the same keyspace events, including type_changed', async () => {
     const seen = await sameOnBoth(async (client, server) => {
       await client.pipeline(commandsOf('SET s 1; RPUSH l 1'));
       const payload = Buffer.from(String(await client.must('DUMP', 's')), 'latin1');
@@ -85,7 +85,7 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
     'HGETDEL h FIELDS 2 a b; DBSIZE',
     'HGETEX h EX 100 FIELDS 2 a b; TTL h',
     'HSET k c 1; HMGET k a b c; HLEN k',
-  ])('expired fields go when they are used: %s', async (lines) => {
+  ])('accessing expired hash fields emits the same events, including hexpired: %s', async (lines) => {
     const seen = await sameOnBoth(async (client, server) => {
       await client.pipeline(commandsOf('HSET k c 1; HSETEX k PX 1 FIELDS 2 a 1 b 2; HSETEX h PX 1 FIELDS 2 a 1 b 2'));
       const setMs = Date.now();
@@ -97,7 +97,7 @@ describe.skipIf(redis === null)('as in Redis 8.8', () => {
     expect(seen.join()).toContain(':hexpired ');
   });
 
-  test('INFO keysizes after each command', async () => {
+  test('INFO keysizes is the same after each command', async () => {
     const lines = `SET a 1; SET a 12; APPEND a 345; SETRANGE b 5000 x; SETRANGE b 2000000 x; INCRBY n 1000; PFADD p 1; SETBIT z 70 1;
       RPUSH l 1 2 3 4; LPOP l; LMOVE l m LEFT LEFT; LINSERT l BEFORE 3 x; LTRIM l 0 0; SADD s 1 2 3 a; SMOVE s t a; SPOP s 2; SUNIONSTORE a s t;
       ZADD y 1 a 2 b; ZPOPMIN y; HSET h a 1 b 2; HDEL h a; HINCRBY h c 1; XADD x 1 a 1; EXPIRE h 100; RENAME h b; MOVE l 1; COPY y y DB 2;

@@ -49,7 +49,7 @@ afterAll(() => servers.removeAll());
 
 describe.each(CASES)('%s', (name, commands) => {
   const command = referenceServer(name);
-  test.skipIf(command === null)('the replies are the same, and its saved functions run', async () => {
+  test.skipIf(command === null)('scripts get the same replies, and Skein runs functions saved by Valkey', async () => {
     const peer = await servers.start({ command: command! });
     const skein = await servers.start({ command: SKEIN });
     const [theirs, ours] = [await peer.connect(), await skein.connect()];

@@ -118,7 +118,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
     expect(await statesIn(await loaded.connect(), KEYS, leftOut)).toEqual(expected);
   });
 
-  test('Skein loads its RDB file, and it loads the one that Skein writes', async () => {
+  test('Skein loads the RDB file of Redis, and Redis loads the one that Skein writes', async () => {
     const server = await redis({});
     const client = await server.connect();
     await client.pipeline([...NEW_STATES, ...MORE]);
@@ -134,7 +134,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
     expect(await statesIn(await back.connect())).toEqual(expected);
   });
 
-  test('it loads the journals of Skein, before and after a rewrite', async () => {
+  test('Redis loads the journals of Skein, before and after a rewrite', async () => {
     const server = await skein({ appendonly: 'yes' });
     const client = await server.connect();
     await client.pipeline(NEW_STATES);

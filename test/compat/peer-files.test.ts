@@ -80,7 +80,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       await theirs.must('ACL', 'SETUSER', 'app', 'on', '>secret', ...rules.split(' '));
     });
 
-    test('each setting is known, its default is accepted, and none that protects is ignored', () => {
+    test('each setting is known, its default is accepted, and no protective setting is ignored', () => {
       expect(settings.length).toBeGreaterThan(200);
       const faults = settings.flatMap(([name, text]) => {
         const setting = settingByName(name);
@@ -93,7 +93,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       expect(faults).toEqual([]);
     });
 
-    test('each word of a choice is known', async () => {
+    test('each value of an enum setting is accepted, except those listed as refused', async () => {
       const choices = settings.filter(([name]) => settingByName(name)?.codec.kind === 'number');
       const errors = await theirs.pipeline(choices.map(([name]) => ['CONFIG', 'SET', name, '?']));
       const lines = choices.flatMap(([name], i) => {
@@ -105,7 +105,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       expect(refused.filter(({ name, word }) => !REFUSED_WORDS.test(`${name} ${word}`))).toEqual([]);
     });
 
-    test('each command and category can be named in a rule', async () => {
+    test('each command and category can be named in an ACL rule', async () => {
       const [commands, categories] = (await theirs.pipeline([
         ['COMMAND', 'LIST'],
         ['ACL', 'CAT'],
@@ -130,7 +130,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       expect(named.sort()).toEqual(ignored.map((line) => line.split(' ')[0]).sort());
     });
 
-    test('ACL files go there and back', async () => {
+    test('Skein loads an ACL file that the peer saved, and the peer loads the one that Skein saves', async () => {
       const aclfile = join(peer.directory, 'users.acl');
       writeFileSync(aclfile, `user app on >secret ${rules}\n`);
       const saver = await (await servers.start({ command: command!, options: { aclfile } })).connect();
@@ -152,7 +152,7 @@ test.skipIf(REDIS === null)('the redis.conf of Redis 8.8 starts Skein', async ()
   expect(skein.log()).not.toContain('without effect');
 });
 
-describe.skipIf(VALKEY === null)('rights per database are those of Valkey', () => {
+describe.skipIf(VALKEY === null)('per-database ACL permissions match those of Valkey', () => {
   const skein = new InProcess();
   let valkey: RespClient;
   beforeAll(async () => {
@@ -167,7 +167,7 @@ describe.skipIf(VALKEY === null)('rights per database are those of Valkey', () =
     expect(shown(ours)).toEqual(shown(theirs));
   }
 
-  test('the same commands need the selected database', async () => {
+  test('the same commands require permission for the selected database', async () => {
     const names = ((await valkey.must('COMMAND', 'LIST')) as string[]).sort();
     const lines = names.flatMap((name) => {
       const command = skein.server.commands.byId.find(({ fullName }) => fullName === name);
@@ -179,7 +179,7 @@ describe.skipIf(VALKEY === null)('rights per database are those of Valkey', () =
     await compare([['ACL', 'SETUSER', 'u', 'reset', '~*', '&*', '+@all', 'db=1'], ...lines]);
   });
 
-  test('random rules are described and judged alike', async () => {
+  test('random ACL rules give the same replies to ACL GETUSER and ACL DRYRUN', async () => {
     const existing = fc.constantFrom('0', '1', '2', '15');
     const db = fc.oneof(existing, fc.constantFrom('1', '16'));
     const odd = fc.constantFrom('', 'x', '-1', '+1', '01', '2147483647', '2147483648');

@@ -103,12 +103,12 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
   test.each([
     ['a base in RDB form and an increment', {}],
     ['a base of records and an increment', { 'aof-use-rdb-preamble': 'no' }],
-  ])('%s', async (_, options) => {
+  ])('loads all data from %s', async (_, options) => {
     const { server, digest } = await redisData(options);
     await expectTakenOver(server.directory, digest);
   });
 
-  test('the single file of servers before Redis 7: records after an RDB preamble', async () => {
+  test('loads the single AOF of servers before Redis 7, with an RDB preamble and later records', async () => {
     const { server, digest } = await redisData();
     const part = (end: string): Buffer => {
       const name = readdirSync(join(server.directory, 'appendonlydir')).find((file) => file.endsWith(end));
@@ -119,7 +119,7 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     await expectTakenOver(server.directory, digest);
   });
 
-  test('a snapshot, if there is no append-only file', async () => {
+  test('loads the RDB snapshot if there is no append-only file', async () => {
     const server = await startStock({ appendonly: 'no' });
     await fill(server);
     const digest = await digestOf(server);

@@ -79,7 +79,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
     for (const { key } of SETS) expectPayloadThroughSmallBuffers(await dump(key));
   });
 
-  test('are restored, and take further elements as there', async () => {
+  test('can be restored with RESTORE, and VSIM finds an element that is added afterwards', async () => {
     for (const { key } of SETS) await ours.must('RESTORE', key, 0, await dump(key));
     await expectAllSets(ours);
     for (const { key, before, after } of SETS) {
@@ -89,14 +89,14 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
     }
   });
 
-  test('come with a full synchronization', async () => {
+  test('are loaded by a replica in a full synchronization', async () => {
     const options = { replicaof: ['127.0.0.1', redis.port], 'repl-diskless-load': 'swapdb', workers: 2 };
     const replica = await (await servers.start({ command: SKEIN, options })).connect();
     await waitUntil('the link', async () => /master_link_status:up/.test(String(await replica.call('INFO'))));
     await expectAllSets(replica);
   });
 
-  test('load from a file, but not with another matrix for REDUCE', async () => {
+  test('load from an RDB file, except a set with a different REDUCE projection matrix', async () => {
     await theirs.must('VADD', 'turned', 'REDUCE', 1, 'VALUES', 4, 1, 2, 3, 5, 'e');
     await theirs.must('SAVE');
     const directory = mkdtempSync(join(redis.directory, 'copy-'));
@@ -114,7 +114,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
     await expectAllSets(await server.connect());
   });
 
-  test('each damaged byte is refused, or gives a set that works', async () => {
+  test('with any one byte corrupted are either rejected by RESTORE or remain usable', async () => {
     for (const [name, last] of Object.entries({ a: 5, b: 'inf' }))
       await theirs.must('VADD', 'small', 'REDUCE', 2, 'VALUES', 3, 1, 2, last, name, 'SETATTR', '{"n":1}');
     const body = (await dump('small')).subarray(0, -TAIL_BYTES);

@@ -26,7 +26,7 @@ describeWith([STOCK.program], 'a single server', () => {
     ['without a password', 2, {}],
     ['without a password', 3, {}],
     ['with one', 3, { requirepass: 'geheim' }],
-  ] as const)('%s, RESP%i', async (_name, resp, options) => {
+  ] as const)('replies as Redis does: %s, RESP%i', async (_name, resp, options) => {
     const stock = await (await servers.start({ command: STOCK, options })).connect();
     const skein = new InProcess({ settings: options });
     const both = async (line: string): Promise<[string, string]> => {

@@ -166,7 +166,7 @@ for (const { name, command, backend } of TARGETS)
       return { isServed: client.received === '+PONG\r\n', bytes: client.raw.bytesRead };
     }
 
-    test.each(TABLE)('%s', async (_, settings, outcome) => {
+    test.each(TABLE)('a configuration is refused or enforced as expected: %s', async (_, settings, outcome) => {
       expect(await set(settings)).toMatch(outcome === 'refused' ? 'Unable to update TLS configuration' : /^OK$/);
       const { served = [], rejected = [] } = outcome === 'refused' ? ({ served: [{}] } as Clients) : outcome;
       for (const client of served) expect((await ping(client)).isServed).toBe(true);

@@ -39,7 +39,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     );
   });
 
-  test('in append-only files', async () => {
+  test('in append-only files abort startup, or are skipped and logged with skip-unknown-types', async () => {
     await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'array')) as string);
     await client.pipeline([['MULTI'], ['ARSET', 'late', 0, 'x'], ['ARSET', 'late', 1, 'x'], ['INCR', 'n'], ['EXEC']]);
     const directory = mkdtempSync(join(redis.directory, 'copy-'));
@@ -60,7 +60,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     expect(info).toContain('db0:keys=52,expires=0');
   });
 
-  test('in the snapshot and the stream of a master', async () => {
+  test('from a master are skipped with skip-unknown-types, but their RESTORE is an apply error', async () => {
     const options = { ...SKIPS, replicaof: ['127.0.0.1', redis.port], 'repl-diskless-load': 'swapdb' };
     const replica = await servers.start({ command: SKEIN, options });
     const reader = await replica.connect();
