@@ -35,7 +35,7 @@ const output = (name: string, line: string): string =>
 const RULES = read('deploy/prometheus/alerts.yaml');
 const CHART = 'deploy/helm/skein --set image.repository=image --set passwordSecret=secret';
 
-test('each reason of health has an alert, and each alert a test and a runbook', () => {
+test('each health failure reason has an alert, and each alert has a test and a runbook', () => {
   const checks = [...CORE_HEALTH, ...FEATURES.features.flatMap(({ health = [] }) => health)];
   expect(new Set(all(RULES, /reason="(.*?)"/g))).toEqual(new Set(checks.map(({ reason }) => reason)));
   const alerts = all(RULES, /- alert: (\w+)/g);
@@ -55,7 +55,7 @@ function metricsOfReplicaWithReplica(): string {
   return metrics.text;
 }
 
-test('a server has every metric of the rules and the dashboard', async () => {
+test('the server exports every metric that the alert rules and the Grafana dashboard use', async () => {
   const port = await freePort();
   const skeinOptions = { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort(), 'http-port': port };
   const server = await servers.start({ command: SKEIN, skeinOptions });
@@ -134,7 +134,7 @@ describeWith(
   [...['helm', 'promtool', 'actionlint', 'docker-compose'].map(tool), 'systemd-analyze'],
   'their own tools',
   () => {
-    test('promtool: each alert fires, and ends', () => {
+    test('the promtool tests pass: each alert fires and resolves', () => {
       expect(output('promtool', 'test rules deploy/prometheus/alerts.test.yaml')).toContain('SUCCESS');
     });
 
@@ -216,7 +216,7 @@ describeWith(
       for (const wrong of ['0', 'root']) expect(() => ids(wrong)).toThrow('above 0');
     });
 
-    test.runIf(canIsolateNetwork())("the image's command with the arguments of the Compose file", async () => {
+    test.runIf(canIsolateNetwork())("the image's command with Compose arguments passes its health checks", async () => {
       const { services } = JSON.parse(output('docker-compose', '-f deploy/docker/compose.yaml config --format json'));
       const [check, entry] = all(read('deploy/docker/Dockerfile'), /(?:CMD|ENTRYPOINT) (\[.*\])/g).map((text) =>
         JSON.parse(text),
@@ -227,7 +227,7 @@ describeWith(
       await runAsContainer([...entry, ...services.skein.command], read('deploy/docker/skein.conf'), patient);
     });
 
-    test.runIf(canIsolateNetwork())("the chart's command, configuration and probes", async () => {
+    test.runIf(canIsolateNetwork())("the chart's command and configuration pass the chart's probes", async () => {
       const objects = output('helm', `template ${CHART}`);
       const [config] = all(objects, /skein\.conf: \|\n((?: {4}.*\n)+)/g);
       const [port] = all(objects, /name: http, containerPort: (\d+)/g);
