@@ -119,7 +119,7 @@ describe('jobs', () => {
     expect(done).toEqual(['x', 'y']);
   });
 
-  test('first in, first out; last in, first out', async () => {
+  test('jobs run in insertion order, and lifo jobs run before them in reverse order', async () => {
     const jobs = queue('order');
     for (const n of upTo(10)) await jobs.add('fifo', { n });
     for (const n of upTo(5)) await jobs.add('lifo', { n: 100 + n }, { lifo: true });
@@ -147,7 +147,7 @@ describe('jobs', () => {
   });
 });
 
-describe('time', () => {
+describe('delays, rate limits and schedulers', () => {
   test('delayed jobs run once each and never early, and can be rescheduled or promoted', async () => {
     const jobs = queue('delayed');
     const done: { n: number; early: number }[] = [];
@@ -458,7 +458,7 @@ describe('the whole queue', () => {
     expect(await redis.keys('bull:whole:*')).toEqual([]);
   });
 
-  test('over node-redis instead of ioredis', async () => {
+  test('each job is processed once when BullMQ uses node-redis instead of ioredis', async () => {
     const client = createClient({ url: `redis://127.0.0.1:${server.port}` });
     client.on('error', () => {});
     const jobs = new Queue('node-redis', { connection: client });

@@ -66,7 +66,7 @@ describeWith(['redis-server'], 'scripts of packages', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  test.each(PACKAGES)('$name', async ({ use, scripts }) => {
+  test.each(PACKAGES)('$name runs its scripts, and their replies match those of Redis', async ({ use, scripts }) => {
     const recorder = await CommandRecorder.start((await servers.start({ command: STOCK })).port);
     await use(recorder.port);
     recorder.close();

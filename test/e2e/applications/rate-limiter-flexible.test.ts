@@ -70,7 +70,7 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     expect((await limiter.consume('k')).remainingPoints).toBe(1);
   });
 
-  test('penalty, reward, several points, set, block and delete', async () => {
+  test('consume, penalty, reward, set, block and delete update the points and block time of a key', async () => {
     const limiter = new RateLimiterRedis({
       ...(await open()),
       keyPrefix: `${name}:points`,
@@ -95,7 +95,7 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     expect(await limiter.delete('none')).toBe(false);
   });
 
-  test('bursts and queues', async () => {
+  test('BurstyRateLimiter allows its extra points, and RateLimiterQueue delays or rejects requests', async () => {
     const store = await open();
     const steady = new RateLimiterRedis({ ...store, keyPrefix: `${name}:steady`, points: 3, duration: 100 });
     const burst = new RateLimiterRedis({ ...store, keyPrefix: `${name}:burst`, points: 5, duration: 100 });

@@ -24,7 +24,7 @@ test.skipIf(python === null)('the cache of redis-py answers reads, and drops wha
   });
 });
 
-test.skipIf(python === null)('redis-version decides what clients and scripts see', async () => {
+test.skipIf(python === null)('redis-version sets the version that INFO, redis-py and scripts see', async () => {
   const server = await servers.start({ command: SKEIN, skeinOptions: { 'redis-version': '7.2.4', workers: 1 } });
   expect((await run(python!, [script, String(server.port)])).stderr).toContain('7.4 or later');
   const client = await server.connect();

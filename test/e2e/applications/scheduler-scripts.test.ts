@@ -127,7 +127,7 @@ describeWith(['redis-server'], 'scripts of schedulers', () => {
   });
   afterAll(() => servers.removeAll());
 
-  test.each(Object.keys(USES))('%s', async (name) => {
+  test.each(Object.keys(USES))('%s: the replies match those of Redis', async (name) => {
     const commands = USES[name].map((command) => ({ connection: 0, command }));
     expect(await replay([{ connection: 0, command: ['FLUSHALL'] }, ...commands], stock, tested)).toEqual([]);
   });

@@ -27,7 +27,7 @@ async function start(options: ServerOptions = {}): Promise<{ server: EmbeddedSer
   return { server, thread: new TestThread(server.share()) };
 }
 
-test('a thread has all forms of calls, and needs no password', async () => {
+test('an attached thread can make sync, async, Pub/Sub and watch calls without the password', async () => {
   const { server, thread } = await start({ requirepass: 'secret' });
   const results = await thread.run(async (db) => {
     const long = 'é'.repeat(3_000_000);
@@ -143,7 +143,7 @@ test('calls with promises that arrive together run as one batch, in their order'
   expect(reads()).toBe(before + 1);
 });
 
-test('a killed connection is replaced, but a transaction does not outlive its watch', async () => {
+test('a killed connection is replaced, and a transaction whose WATCH was lost with it fails', async () => {
   const { server, thread } = await start();
   const words = sharedWords(1);
   const watched = thread.run(
@@ -165,7 +165,7 @@ test('a killed connection is replaced, but a transaction does not outlive its wa
   expect(await thread.run((db) => [db.get('key'), db.incr('n')])).toEqual([null, 1]);
 });
 
-test('the number of threads has a bound, and the slot of a dead one is used again', async () => {
+test('the number of attached threads is limited, and the slot of a dead thread is reused', async () => {
   const { server, thread } = await start();
   await thread.run((db) => db.incr('n'));
   // The watcher thread counts every MessagePort that it receives as an attached thread, so the test can fill the reader
@@ -183,7 +183,7 @@ test('the number of threads has a bound, and the slot of a dead one is used agai
   for (const { port1 } of channels) port1.close();
 });
 
-test('attach() says what is wrong', async () => {
+test("attach() rejects an invalid argument, another version, and a call on the server's thread", async () => {
   const { server } = await start();
   expect(() => attach(undefined as never)).toThrow('needs the result of server.share()');
   expect(() => attach({ ...server.share(), skein: '0.0.1' })).toThrow('The server is Skein 0.0.1');
@@ -191,7 +191,7 @@ test('attach() says what is wrong', async () => {
 });
 
 test.each([false, true])(
-  'the end of the server fails calls that wait and later ones, with ownThread: %s',
+  'closing the server fails pending and later calls with SKEIN_SERVER_CLOSED, with ownThread: %s',
   async (ownThread) => {
     const server = await createServer({ ownThread });
     const shared = server.share();
@@ -220,7 +220,7 @@ test('a synchronous call fails if the thread of the server is terminated', async
   await expect(server.closed).rejects.toThrow();
 });
 
-test('a db and a share that the program keeps do not keep the pages of a closed server', async () => {
+test('the memory of a closed server is collected although its db and share() result are referenced', async () => {
   setFlagsFromString('--expose-gc');
   const gc = runInNewContext('gc');
   const server = await createServer({ ownThread: true });

@@ -45,7 +45,7 @@ const KINDS: [name: string, commands: number, make: () => Race['command'], group
   ['long values', 25, () => longValueCommand(KEYS, 150_000)],
 ];
 
-test.each([false, true])('with ownThread: %s', async (ownThread) => {
+test.each([false, true])('calls of threads and sockets are linearizable, with ownThread: %s', async (ownThread) => {
   await using server = await createServer({ shards: 4, ownThread });
   const threads = Array.from({ length: THREADS }, () => new TestThread(server.share()));
   await Promise.all(threads.map((thread) => thread.run((db) => db.dbsize())));

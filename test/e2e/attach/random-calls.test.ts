@@ -24,7 +24,7 @@ function asValue(reply: Reply): unknown {
   return typeof reply === 'string' ? utf8(reply) : reply;
 }
 
-test('an attached db and a socket agree', async () => {
+test('random commands give the same results through an attached db and through a socket', async () => {
   // With `ownThread`, the program's thread accesses the server as an ordinary attached thread.
   await using server = await createServer({ ownThread: true, shards: 2 });
   await server.clock.freeze();

@@ -57,7 +57,7 @@ function rewriteHash(db: Db, value: number): void {
   db.call('HSET', 'hash', ...Array.from({ length: 200 }, (_, i) => [`field ${i}`, `${value}`]).flat());
 }
 
-test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
+test(`terminating ${TERMINATIONS} threads during calls corrupts no data and loses no committed write`, async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-terminations-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const options = { dir, shards: 2, appendonly: true, 'durability-rule': ['long none', 'hash none'] };
@@ -157,7 +157,7 @@ test.each([
   ['terminate()', 'for (;;);'],
   ['process.exit()', `${AWAIT_SIGNAL} process.exit();`],
   ['a full heap', `${AWAIT_SIGNAL} for (let all = []; ; ) all = [all, new Array(10000).fill(0.5)];`],
-])('a write that waits for a reader goes on when that ends by %s', async (how, inRead) => {
+])('a write that waits for a reading thread proceeds when the thread is ended by %s', async (how, inRead) => {
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);
@@ -176,7 +176,7 @@ test.each([
   expect(server.attachedThreads.deathsInReads).toBe(1);
 });
 
-test('a nested thread that dies in a read with its parent stops no write', async () => {
+test('a nested thread that is terminated with its parent during a read does not block writes', async () => {
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);
@@ -196,7 +196,7 @@ test('a nested thread that dies in a read with its parent stops no write', async
   expect(server.attachedThreads.deathsInReads).toBe(1);
 });
 
-test('a slow reader is waited for, and sees nothing of the write that waits', async () => {
+test('a write waits for a slow reading thread, which is not treated as dead', async () => {
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);

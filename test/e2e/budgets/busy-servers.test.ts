@@ -13,7 +13,7 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 const start = (options: Options = {}) => servers.start({ command: SKEIN, options, skeinOptions: { workers: 1 } });
 
-test('another client is served in the midst of a short pipeline of hard commands', async () => {
+test('another client is served in the middle of a short pipeline of expensive commands', async () => {
   const server = await start();
   const [client, other] = [await server.connect(), await server.connect()];
   await client.must('JSON.SET', 'j', '$', nestedArrays(60));
@@ -26,7 +26,7 @@ test('another client is served in the midst of a short pipeline of hard commands
 });
 
 test.each(['noeviction', 'allkeys-lru'])(
-  'with %s, a server that pipelines have filled answers queries',
+  'with %s, FT.SEARCH counts every key after pipelined writes have reached maxmemory',
   async (policy) => {
     const server = await start({ maxmemory: '10mb', 'maxmemory-policy': policy });
     const client = await server.connect();

@@ -76,12 +76,12 @@ async function faultsOf(server: WatchedServer, command: Command): Promise<string
   return faults;
 }
 
-test('the lists name commands of the table', () => {
+test('BLOCKS_BY_NATURE and LEFT_OUT name only existing commands', () => {
   const names = [...namesIn(BLOCKS_BY_NATURE), ...namesIn(LEFT_OUT)];
   expect(names.filter((name) => !COMMANDS.byId.some(({ fullName }) => fullName === name))).toEqual([]);
 });
 
-describe.runIf(process.platform === 'linux')('stays within its budget', { timeout: COMMAND_TIMEOUT_MS }, () => {
+describe.runIf(process.platform === 'linux')('a command stays within budget', { timeout: COMMAND_TIMEOUT_MS }, () => {
   let server: WatchedServer | null = null;
   afterAll(() => server?.remove());
 
@@ -115,7 +115,7 @@ const UNBOUNDED: readonly (readonly [what: string, code: string, fault: RegExp])
 ];
 
 test.runIf(process.platform === 'linux').each(UNBOUNDED)(
-  'a planted command without a bound for its %s is found',
+  'the check detects a planted command that does not limit its %s',
   async (_, code, fault) => {
     const plant: Plant = { file: 'src/commands/generic/keys.ts', text: EXISTS, replacement: EXISTS + code };
     const server = await WatchedServer.start([plant]);

@@ -12,7 +12,7 @@ const history = (rows: readonly Row[]): StringOperation[] =>
 const verdict = (rows: readonly Row[]) => checkLinearizable(STRING_MODEL, history(rows)).kind;
 const LOST = Infinity;
 
-describe('violations', () => {
+describe('histories that are not linearizable are reported as violations', () => {
   const VIOLATIONS: [string, Row[]][] = [
     ['a value nobody wrote', [[0, 0, 1, ['GET', 'k'], 'x']]],
     [

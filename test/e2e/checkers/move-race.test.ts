@@ -16,7 +16,7 @@ test.each<[string, number, Options]>([
   ['commands run in place', MOVES, { 'connection-routing': 'slot', 'min-workers': 3 }],
   ['commands are forwarded', MOVES / 5, { 'cross-shard': 'ring' }],
   ['replies wait for the disk', MOVES / 5, { appendonly: 'yes', appendfsync: 'always' }],
-])('%s: %i moves', async (_, moves, options) => {
+])('%s: replies stay correct over %i connection moves', async (_, moves, options) => {
   const skeinOptions = { workers: 3, shards: 4, 'enable-debug-command': 'yes', ...options };
   await moveRace(await servers.start({ command: SKEIN, skeinOptions }), moves);
 });

@@ -28,7 +28,7 @@ const SORTED_BY_SHARD: Plant = {
       args.splice(0, count, ...args.slice(0, count).sort((a, b) => a.keyShard - b.keyShard));`,
 };
 
-test('a pipeline that is sorted by shard is found', async () => {
+test('the checker detects a planted fault that reorders a pipeline by shard', async () => {
   const violation = await firstViolation({
     start: () => servers.start({ ...planted([SORTED_BY_SHARD]), skeinOptions: spread(2) }),
     hunt: (server, round) => pipelineOrderRace(server, `round ${round}`, 50),

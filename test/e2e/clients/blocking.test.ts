@@ -26,7 +26,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
   });
   afterAll(() => servers.removeAll());
 
-  test('ioredis: first come first served over connections of all workers', async () => {
+  test('ioredis: clients blocked on different workers are served in the order in which they blocked', async () => {
     const clients = Array.from({ length: 9 }, io);
     const replies: Promise<[string, string] | null>[] = [];
     for (const client of clients) {
@@ -38,7 +38,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await Promise.all(replies)).toEqual(clients.map((_, i) => ['queue', `job ${i}`]));
   });
 
-  test('ioredis: several keys, moves from list to list, sorted sets', async () => {
+  test('ioredis: one transaction unblocks a multi-key BLPOP, a BLMOVE and a BZPOPMIN', async () => {
     const [popper, mover, scorer, writer] = [io(), io(), io(), io()];
     const popped = popper.blpop('a', 'b', 'c', 'd', 0);
     const moved = mover.blmove('source', 'target', 'LEFT', 'RIGHT', 0);
@@ -193,7 +193,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await transaction()).toBe(null);
   });
 
-  test('WAIT and WAITAOF without replicas and journal', async () => {
+  test('WAIT and WAITAOF report zero acknowledgements without replicas and without a journal', async () => {
     const client = await connected();
     expect(await client.call('WAIT', 0, 0)).toBe(0);
     expect(await client.call('WAIT', 1, 20)).toBe(0);

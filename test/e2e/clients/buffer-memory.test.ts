@@ -19,7 +19,7 @@ async function infoNumber(client: RespClient, field: string): Promise<number> {
   return Number(new RegExp(`\n${field}:(\\d+)`).exec(String(await client.must('INFO')))![1]);
 }
 
-test('with maxmemory, a client that does not read holds about one reply, and later gets all', async () => {
+test('with maxmemory, about one reply is buffered for a client that does not read, and none is lost', async () => {
   const server = await servers.start({ command: SKEIN, options: { maxmemory: 50 * MIB }, skeinOptions });
   const [admin, client] = [await server.connect(), await server.connect()];
   const value = 'v'.repeat(100_000);
@@ -49,7 +49,7 @@ test('the buffers of a huge request and its reply go back to the system', async 
   socket.destroy();
 });
 
-test('a container that is too small refuses writes, and says why', async () => {
+test('writes get OOM if the container memory limit is too low, and the log reports the limit', async () => {
   const plant = { file: 'src/env/memory-limit.ts', text: 'process.constrainedMemory()', replacement: `${20 * MIB}` };
   const server = await servers.start({ ...planted([plant]), skeinOptions });
   const client = await server.connect();

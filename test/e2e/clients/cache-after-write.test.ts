@@ -63,20 +63,20 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
     return stale;
   }
 
-  test.each(Object.entries(WAYS))('%s', async (_way, way) => {
+  test.each(Object.entries(WAYS))('no stale value stays cached after %s', async (_way, way) => {
     expect(await staleCopies(way, rounds)).toBe(0);
   });
 
-  test.each(Object.entries(SLOW_WAYS))('%s', async (_way, way) => {
+  test.each(Object.entries(SLOW_WAYS))('no stale value stays cached after %s', async (_way, way) => {
     expect(await staleCopies(way, 20)).toBe(0);
   });
 
   // Redis sends broadcast invalidations at the end of the batch.
-  test.skipIf(isStock)('SET, by a client in BCAST mode', async () => {
+  test.skipIf(isStock)('no stale value stays cached after SET by a client in BCAST mode', async () => {
     expect(await staleCopies(WAYS.SET, 500, 'BCAST')).toBe(0);
   });
 
-  test('a blocking pop', async () => {
+  test('no stale value stays cached after a blocking pop', async () => {
     const client = new CachingClient(server.port);
     const other = await server.connect();
     let stale = 0;
@@ -93,7 +93,7 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
     client.close();
   });
 
-  test('node-redis with its cache', async () => {
+  test('node-redis with its cache reads its own writes made by SET, EXEC, EVAL and DEL', async () => {
     const client = createClient({
       url: `redis://127.0.0.1:${server.port}`,
       RESP: 3,

@@ -164,10 +164,10 @@ describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
     await expectAgreement(['--no-raw', '--eval', script]);
   });
 
-  test('a reply that is longer than a pipe holds', () =>
+  test('a reply that is larger than the pipe buffer', () =>
     expectAgreement(['eval', "local all = {} for i = 1, 200000 do all[i] = 'item ' .. i end return all", '0']));
 
-  test('scanned keys', async () => {
+  test('the keys that --scan prints', async () => {
     const keys = Array.from({ length: 100 }, (_, i) => `SET "key ${i}" ${i}\n`).join('');
     await redisCli([], keys);
     for (const format of ['--raw', '--no-raw']) {

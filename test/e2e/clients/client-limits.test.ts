@@ -41,7 +41,7 @@ const PERSISTENCE = [
 ];
 
 describe.skipIf(isStock).each(SHAPES)('a pipeline of big replies, reader $reader', (shape) => {
-  test.each(PERSISTENCE)('appendonly $appendonly, appendfsync $appendfsync', async (options) => {
+  test.each(PERSISTENCE)('has a bounded buffer and arrives whole: $appendonly, fsync $appendfsync', async (options) => {
     const server = await startShape(servers, shape, { options });
     const other = await server.connect();
     const client = await named(server, 'slow');

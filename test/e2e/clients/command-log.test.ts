@@ -58,7 +58,7 @@ test('a value that is copied outside the latch counts as a large reply', async (
   expect((await entries('large-reply')).map(([name]) => name)).toEqual(['GET huge']);
 });
 
-test('-1 turns a log off, secrets are not shown', async () => {
+test('large requests are logged with secrets redacted, and a threshold of -1 disables a log', async () => {
   await client.call('AUTH', 'x'.repeat(LIMIT));
   expect(JSON.stringify(await client.must('COMMANDLOG', 'GET', '1', 'large-request'))).toContain('redacted');
   await client.must('CONFIG', 'SET', 'commandlog-request-larger-than', '-1', 'commandlog-reply-larger-than', '-1');

@@ -273,7 +273,7 @@ function testTable(scopes: readonly Scope[], start: () => Promise<Target>): void
       expect(await outcome()).toEqual([0, 200]);
     });
 
-    test('cancels a command that a pause finds waiting for a locked key, on any worker', async () => {
+    test('cancels a command that waits for a locked key when CLIENT PAUSE begins, on any worker', async () => {
       const clients = [await connect(), await connect(), await connect()];
       const unlock = await keyLock();
       for (const client of clients) await client.send('INCR @before; RPOP @jobs; INCR @after');

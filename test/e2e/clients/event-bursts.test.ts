@@ -41,7 +41,7 @@ test.each<[string, string, Command | null]>([
   ['a client that tracks a prefix', CHANGES, ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'kk']],
   ['a monitor', CHANGES, ['MONITOR']],
   ['a subscriber of messages', MESSAGES, ['SUBSCRIBE', 'burst']],
-])('bystanders get what they asked for when %s wants the burst', async (_, script, request) => {
+])('a burst of events does not affect other clients when its receiver is %s', async (_, script, request) => {
   const writer = await connectWith();
   const idle = await connectWith(['SUBSCRIBE', 'news']);
   const subscriber = await connectWith(['SUBSCRIBE', '__keyspace@0__:other']);

@@ -90,7 +90,7 @@ async function logged(name: string, ...get: Words): Promise<string[][]> {
 function testObservers(probe: Probe): void {
   const lowerName = probe.name.toLowerCase();
 
-  test(`${probe.name}: command statistics and latency histogram`, async () => {
+  test(`${probe.name} is counted in the command statistics and the latency histogram`, async () => {
     await admin.must('CONFIG', 'RESETSTAT');
     await send(probe);
     const line = new RegExp(`cmdstat_${lowerName}:calls=${CALLS},.*rejected_calls=0,failed_calls=0`);
@@ -105,7 +105,7 @@ function testObservers(probe: Probe): void {
     expect(Math.abs(Number(/total_commands_processed:(\d+)/.exec(all)![1]) - calls)).toBeLessThan(CALLS / 2);
   });
 
-  test(`${probe.name}: SLOWLOG`, async () => {
+  test(`${probe.name} is logged in SLOWLOG once per call`, async () => {
     await configure('slowlog-max-len', 10_000);
     await configure('slowlog-log-slower-than', 0);
     await admin.must('SLOWLOG', 'RESET');
@@ -113,7 +113,7 @@ function testObservers(probe: Probe): void {
     expect((await logged(probe.name, 'SLOWLOG', 'GET', '-1')).map(keyIn)).toEqual(keys);
   });
 
-  test(`${probe.name}: HOTKEYS`, async () => {
+  test(`${probe.name} has its key reported by HOTKEYS`, async () => {
     await admin.must('HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET', 'COUNT', 64);
     // Redis omits a call that takes less than a microsecond, so each key gets several.
     const key = `key:${keyCount++}`;
@@ -123,7 +123,7 @@ function testObservers(probe: Probe): void {
     expect([...report.get('by-cpu-time-us')!, ...report.get('by-net-bytes')!]).toContain(probe.args(key)[0]);
   });
 
-  test(`${probe.name}: MONITOR`, async () => {
+  test(`${probe.name} is shown by MONITOR once per call`, async () => {
     const monitor = await listen('MONITOR');
     const keys = await send(probe);
     await admin.must('ECHO', 'the end');
@@ -131,7 +131,7 @@ function testObservers(probe: Probe): void {
     expect(lines.filter((line) => line.includes(`] "${probe.name}"`)).map(keyIn)).toEqual(keys);
   });
 
-  test(`${probe.name}: keyspace events`, async () => {
+  test(`${probe.name} emits one keyspace event per call`, async () => {
     await configure('notify-keyspace-events', 'EAm');
     const channel = `__keyevent@0__:${probe.event}`;
     const subscriber = await listen('SUBSCRIBE', channel);
@@ -178,7 +178,7 @@ function testSampledRead(): void {
  * 1 ms threshold on any machine.
  */
 function testLargeRead(way: Way): void {
-  test('a quick command that is slow for its size is in SLOWLOG, LATENCY and COMMANDLOG', async () => {
+  test('a normally fast command that is slow on a large value is in SLOWLOG, LATENCY and COMMANDLOG', async () => {
     await admin.must('HSET', 'hash', 'small', 'x', 'large', 'x'.repeat(40_000_000));
     const small: Words[] = Array(CALLS).fill(['HGET', 'hash', 'small']);
     await sender.send(small);

@@ -77,7 +77,7 @@ test('the other worker runs the commands of its shards, and SLOWLOG names their 
   expect(names).toEqual(Array(80).fill('traveller'));
 });
 
-test('a pipeline stops at a command that its user may not run, and goes on behind it', async () => {
+test('a forbidden command in a pipeline gets NOPERM, and the commands after it still run', async () => {
   const client = await (await start()).connect();
   await client.must('ACL', 'SETUSER', 'default', 'resetkeys', '~[a-g]');
   const replies = (await client.pipelineRaw(increments(80))).map(String);
@@ -103,7 +103,7 @@ test('pipelines lose and repeat no command while clients are paused again and ag
   expect(((await admin.must('MGET', ...KEYS)) as unknown[]).map(String)).toEqual(KEYS.map(() => '4000'));
 });
 
-test('clients that leave in the middle of a pipeline keep no worker from retiring', async () => {
+test('clients that disconnect in the middle of a pipeline do not prevent a worker from retiring', async () => {
   const server = await start();
   const admin = await server.connect();
   const leaving = await Promise.all(Array.from({ length: 8 }, () => server.connect()));
@@ -142,7 +142,7 @@ test.each(KEYS.slice(0, 4))('the commands behind CONFIG SET and ACL SETUSER see 
   }
 });
 
-test('CLIENT LIST and COMMANDLOG see forwarded commands, and their replies stop at the limit of output', async () => {
+test('CLIENT LIST, COMMANDLOG and the output buffer limit also cover forwarded commands', async () => {
   const server = await start({ 'client-output-buffer-limit': ['normal', '1mb', 0, 0] });
   const admin = await server.connect();
   await admin.pipeline(KEYS.map((one) => ['SADD', one, 'x'.repeat(50_000)]));

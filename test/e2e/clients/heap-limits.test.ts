@@ -88,7 +88,7 @@ test.each<[string, () => Command, RegExp]>([
   ['the name of a library', () => ['CLIENT', 'SETINFO', 'LIB-NAME', 'x'.repeat(1025)], /longer than 1024/],
   ['arguments that become strings', () => ['CONFIG', 'GET', ...names(60, 500_000)], /^OOM/],
   ['patterns of SORT', () => ['SORT', 'k', ...new Array(60_000).fill('GET')], /^OOM/],
-])('too much of %s is an error', async (_, make, error) => {
+])('exceeding the limit on %s is an error', async (_, make, error) => {
   const reply = await (await connect()).call(...make());
   expect(reply instanceof ReplyError && reply.message).toMatch(error);
 });

@@ -31,7 +31,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     await other.must('PING');
   }
 
-  test('a pipeline cut in two at every byte', async () => {
+  test('a pipeline that is split in two at any byte gets the correct replies', async () => {
     const commands: Command[] = [
       ['SET', 'cut', 'a\r\nb'],
       ['GET', 'cut'],
@@ -51,7 +51,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     client.close();
   });
 
-  test('byte by byte', async () => {
+  test('commands that arrive one byte at a time get the correct replies', async () => {
     const client = await server.connect();
     const bytes = Buffer.concat([frame(['SET', 'slow', 'value']), Buffer.from('GET slow\r\n')]);
     for (const byte of bytes) await taken(client, Buffer.from([byte]));
@@ -60,7 +60,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     client.close();
   });
 
-  test('values of megabytes, in pieces, between small commands', async () => {
+  test('a 5 MiB value that arrives in pieces between small commands is stored intact', async () => {
     const client = await server.connect();
     const value = Buffer.alloc(5 * MIB, 'abcdefg');
     const bytes = Buffer.concat([
@@ -76,7 +76,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     client.close();
   });
 
-  test('inline commands with quotes and escapes', async () => {
+  test('inline commands support quotes and escapes, and unbalanced quotes are a protocol error', async () => {
     const client = await server.connect();
     client.send('set "quoted key" "a\\x00\\n\\"b"\r\n\r\nGET \'quoted key\'\n  \r\nECHO \'it\\\'s\'\r\n');
     for (const expected of ['OK', 'a\0\n"b', "it's"]) expect(await text(client.nextReply())).toBe(expected);
@@ -133,7 +133,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
 });
 
 describe('limits', () => {
-  test('before AUTH: 10 arguments of 16 384 bytes, and no more', async () => {
+  test('before AUTH, more than 10 arguments or an argument over 16,384 bytes is a protocol error', async () => {
     const server = await startShape(servers, SHAPES[0], { options: { requirepass: 'secret' } });
     const refused = async (bytes: string, message: string) => {
       const client = await server.connect();
@@ -167,7 +167,7 @@ describe('limits', () => {
     expect(await other.call('SET', 'k', 'x'.repeat(MIB))).toBe('OK');
   });
 
-  test('proto-max-bulk-len', async () => {
+  test('an argument longer than proto-max-bulk-len is a protocol error', async () => {
     const server = await startShape(servers, SHAPES[0], { options: { 'proto-max-bulk-len': MIB } });
     const client = await server.connect();
     expect(await client.call('SET', 'k', 'x'.repeat(MIB))).toBe('OK');

@@ -33,7 +33,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     return client;
   }
 
-  test('commands, buffers, errors', async () => {
+  test('strings and buffers round-trip, connection options apply, and error replies reject', async () => {
     const redis = connect({ connectionName: 'tester', db: 2 });
     expect(await redis.set('k', 'välue', 'EX', 100)).toBe('OK');
     expect(await redis.get('k')).toBe('välue');
@@ -60,7 +60,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     expect(results.slice(2003).map(([, value]) => value)).toEqual(Array.from({ length: 2000 }, (_, i) => String(i)));
   });
 
-  test('transactions: pipelined, with errors, watched', async () => {
+  test('transactions report errors per command, abort on a queueing error, and respect WATCH', async () => {
     const redis = connect();
     const other = connect();
     const results = await redis.multi().set('m:1', 'a').incr('m:1').mget('m:1', 'm:2').exec();
@@ -105,7 +105,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     expect(values.at(-1)).toBe((299 * 300) / 2);
   });
 
-  test('keyPrefix, and scanStream over everything', async () => {
+  test('keyPrefix is prepended to keys, and scanStream returns every matching key', async () => {
     const redis = connect({ keyPrefix: 'app:', db: 5 });
     await redis.mset(new Map(Array.from({ length: 300 }, (_, i) => [`s:${i}`, 'x'])));
     expect(await redis.get('s:7')).toBe('x');

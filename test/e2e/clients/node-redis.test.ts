@@ -41,7 +41,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     return client;
   }
 
-  test('transactions', async () => {
+  test('transactions return their replies, and fail if a watched key has changed', async () => {
     const redis = await connect();
     const other = await connect();
     expect(await redis.multi().set('m:1', '1').incr('m:1').get('m:1').exec()).toEqual(['OK', 2, '2']);
@@ -55,7 +55,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     expect(await redis.multi().get('m:1').select(1).get('m:1').exec()).toEqual(['3', 'OK', null]);
   });
 
-  test('strings, counters, options, expiry', async () => {
+  test('string, counter and expiry commands return the expected values', async () => {
     const redis = await connect();
     expect(await redis.set('k', 'välue', { expiration: { type: 'EX', value: 100 } })).toBe('OK');
     expect(await redis.get('k')).toBe('välue');
@@ -74,7 +74,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     expect(await redis.type('b')).toBe('string');
   });
 
-  test('typed replies: maps, errors, names', async () => {
+  test('replies to CONFIG GET, CLIENT INFO and HELLO are parsed as objects, and errors reject', async () => {
     const redis = await connect(1);
     expect(await redis.configGet('maxmemory')).toMatchObject({ maxmemory: '0' });
     expect(await redis.clientGetName()).toBe('tester');
@@ -91,7 +91,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     expect(await Promise.all(names.map((name) => redis.get(name)))).toEqual(names);
   });
 
-  test('scanIterator', async () => {
+  test('scanIterator returns every matching key', async () => {
     const redis = await connect(2);
     for (let i = 0; i < 200; i++) void redis.set(`scan:${i}`, '');
     const seen = new Set<string>();

@@ -21,7 +21,7 @@ const start = (options: Options = {}) =>
   startShape(servers, SHAPES[0], { options: { 'enable-debug-command': 'yes', ...options } });
 
 describe('startup and listening', () => {
-  test('a Unix socket beside the port', async () => {
+  test('a Unix socket serves clients alongside the TCP port, and is removed at shutdown', async () => {
     const server = await startShape(servers, SHAPES[0], {
       options: { unixsocket: 'server.sock', unixsocketperm: 700 },
     });
@@ -41,7 +41,7 @@ describe('startup and listening', () => {
     expect(existsSync(path)).toBe(false);
   });
 
-  test('requirepass', async () => {
+  test('requirepass requires AUTH, and changing it keeps authenticated clients logged in', async () => {
     const server = await start({ requirepass: 'geheim' });
     const client = await server.connect();
     expect(await client.call('GET', 'k')).toEqual(new ReplyError('NOAUTH Authentication required.'));
@@ -142,7 +142,7 @@ describe('shutdown', () => {
     expect(await (await again.connect()).call('MGET', 'kept', 'later')).toEqual(['yes', 'yes']);
   });
 
-  test.each(['NOSAVE', 'NOW', 'FORCE'])('SHUTDOWN %s', async (option) => {
+  test.each(['NOSAVE', 'NOW', 'FORCE'])('SHUTDOWN %s exits cleanly', async (option) => {
     const server = await start();
     const client = await server.connect();
     client.send(frame(['SHUTDOWN', option]));

@@ -166,7 +166,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
     return client;
   }
 
-  test('channels, patterns, shard channels, binary messages', async () => {
+  test('channel, pattern and shard subscribers receive messages, including binary ones', async () => {
     const [subscriber, publisher] = [await connect(), await connect()];
     const seen: string[] = [];
     const note = (message: string | Buffer, channel: string | Buffer): void => {

@@ -20,7 +20,7 @@ describeWith(['redis-cli', 'redis-benchmark'], 'the tools of Redis', () => {
       run('redis-cli', ['-p', String(server.port), ...args], input);
     const says = async (...args: string[]) => (await cli(args)).stdout.trimEnd();
 
-    test('redis-cli: strings, options, errors and counters', async () => {
+    test('redis-cli prints the expected replies to string, counter and expiry commands', async () => {
       expect(await says('SET', 'greeting', 'hello world')).toBe('OK');
       expect(await says('GET', 'greeting')).toBe('hello world');
       expect(await says('APPEND', 'greeting', '!')).toBe('12');
@@ -37,14 +37,14 @@ describeWith(['redis-cli', 'redis-benchmark'], 'the tools of Redis', () => {
       expect(await says('GET', 'a')).toBe('1');
     });
 
-    test('redis-cli: commands on standard input, values with any byte', async () => {
+    test('redis-cli runs commands from standard input, and binary values round-trip', async () => {
       expect((await cli([], 'SET piped 1\nINCR piped\nGET piped\n')).stdout).toBe('OK\n2\n2\n');
       const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
       expect((await cli(['-x', 'SET', 'bytes'], bytes)).stdout).toBe('OK\n');
       expect((await cli(['--raw', 'GET', 'bytes'])).stdout).toBe(`${bytes.toString('latin1')}\n`);
     });
 
-    test('redis-cli -3: RESP3', async () => {
+    test('redis-cli -3 negotiates RESP3 and prints its null and map replies', async () => {
       expect(await says('-3', '--no-raw', 'GET', 'none')).toBe('(nil)');
       expect(await says('-3', '--no-raw', 'HELLO')).toMatch(/\d# "proto" => \(integer\) 3/);
       expect(await says('-3', '--no-raw', 'CONFIG', 'GET', 'maxmemory')).toBe('1# "maxmemory" => "0"');
@@ -64,7 +64,7 @@ describeWith(['redis-cli', 'redis-benchmark'], 'the tools of Redis', () => {
       expect(new Set(found).size).toBe(500);
     });
 
-    test('redis-cli INFO: sections, and a version that clients understand', async () => {
+    test('redis-cli INFO shows a Redis 7 version, the role, the keyspace and growing memory use', async () => {
       const info = await says('INFO');
       expect(info).toMatch(/^# Server\r?$/m);
       expect(info).toMatch(/^redis_version:7\.\d+\.\d+\r?$/m);
@@ -78,7 +78,7 @@ describeWith(['redis-cli', 'redis-benchmark'], 'the tools of Redis', () => {
     test.each([
       ['one command at a time', ['-n', '4000', '-c', '20']],
       ['pipelines of 16 over random keys', ['-n', '40000', '-c', '20', '-P', '16', '-r', '10000']],
-    ])('redis-benchmark: %s', async (_, options) => {
+    ])('redis-benchmark completes without errors: %s', async (_, options) => {
       const asked = ['-p', String(server.port), '-t', 'ping,set,get,incr,mset', '-d', '40', '--csv', ...options];
       const { stdout, stderr, code } = await run('redis-benchmark', asked);
       expect(stderr).toBe('');

@@ -65,7 +65,7 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
     ['SORT', [['SORT', 'list', 'BY', 'nosort', 'GET', '*']]],
     ['XREAD', [['XREAD', 'STREAMS', ...times(600, 'stream'), ...times(600, '0')]]],
     ['EXEC', [['MULTI'], ...times<Command>(600, ['SMEMBERS', 'set']), ['EXEC']]],
-  ])('%s', (_, commands) => expectClosed((client) => void client.pipelineEach(commands)));
+  ])('close the connection: %s', (_, commands) => expectClosed((client) => void client.pipelineEach(commands)));
 
   test('a transaction whose reply is too long still runs as a whole', async () => {
     const commands = [['MULTI'], ['INCR', 'n'], ['MGET', ...times(600, 'long')], ['INCR', 'n'], ['EXEC']];
@@ -84,13 +84,13 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
     expect([value === LONG, ...others]).toEqual([true, MIB, expect.stringMatching(/^Background saving/)]);
   });
 
-  test('a command that has waited for the end of a pause', () =>
+  test('close the connection if the command has waited for the end of a pause', () =>
     expectClosed(async (client) => {
       await admin.must('CLIENT', 'PAUSE', 50);
       client.send(frame(['MGET', ...times(600, 'long')]));
     }));
 
-  test('a blocked client that is served', () =>
+  test('close the connection of a blocked client when it is served', () =>
     expectClosed(async (client) => {
       client.send(frame(['XREAD', 'BLOCK', 0, 'STREAMS', ...times(600, 'stream'), ...times(600, '$')]));
       await waitUntil('it is blocked', async () => (await infoNumber(admin, 'blocked_clients')) === 1);

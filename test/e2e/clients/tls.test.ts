@@ -27,7 +27,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
     await startShape(servers, shape, { options });
   });
 
-  test('ioredis: commands, a transaction, pub/sub', async () => {
+  test('ioredis runs commands and a transaction, and receives Pub/Sub messages', async () => {
     const redis = new Redis({ port, host: '127.0.0.1', tls: SECRETS });
     const subscriber = redis.duplicate();
     expect(await redis.set('k', 'v')).toBe('OK');
@@ -45,7 +45,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
     subscriber.disconnect();
   });
 
-  test('node-redis: commands, and a blocking one', async () => {
+  test('node-redis runs ordinary and blocking commands', async () => {
     const redis = createClient({ socket: { port, host: '127.0.0.1', tls: true, ...SECRETS } });
     await redis.connect();
     expect(await redis.set('k2', 'v')).toBe('OK');
@@ -101,13 +101,13 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
       return (await promisify(execFile)(program, ['-p', String(port), ...secrets, ...args])).stdout.trimEnd();
     };
 
-    test('redis-cli', async () => {
+    test('redis-cli runs commands, and INFO lists the TLS listener', async () => {
       expect(await run('redis-cli', 'SET', 'greeting', 'hello')).toBe('OK');
       expect(await run('redis-cli', 'GET', 'greeting')).toBe('hello');
       expect(await run('redis-cli', 'INFO', 'server')).toContain(`name=tls,bind=127.0.0.1,port=${port}`);
     });
 
-    test('skein cli', async () => {
+    test('skein cli needs a client certificate, and a trusted server certificate unless --insecure', async () => {
       const cli = [...SKEIN.args, 'cli', '-p', String(port), '--tls', '--cacert', FILES.authority.cert];
       const certificate = ['--cert', FILES.client.cert, '--key', FILES.client.key];
       const ping = (...args: string[]) => runToEnd(process.execPath, [...cli, ...args, 'ping']);
@@ -120,7 +120,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
       expect(await ping(...certificate, '--cacert', FILES.stranger.cert, '--insecure')).toMatchObject({ code: 0 });
     });
 
-    test('redis-benchmark', async () => {
+    test('redis-benchmark completes a pipelined run of SET and GET', async () => {
       const lines = await run('redis-benchmark', '-n', '2000', '-c', '20', '-P', '8', '-t', 'set,get', '--csv');
       expect(lines.split('\n')).toHaveLength(3);
     });

@@ -23,7 +23,7 @@ test('queued commands count toward client-query-buffer-limit, and exceeding it c
   other.close();
 });
 
-test('OOM while commands are queued, and at EXEC', async () => {
+test('over maxmemory, a transaction that allocates is aborted, and one that only reads or deletes runs', async () => {
   const [client, other] = [await server.connect(), await server.connect()];
   await client.must('MULTI');
   await client.must('SET', 'k', 'v');
@@ -75,7 +75,7 @@ test('EXEC waits for the end of CLIENT PAUSE WRITE if it writes', async () => {
   for (const one of [client, reader, other]) one.close();
 });
 
-test('long values inside a transaction', async () => {
+test('a transaction returns long values intact, even if it overwrites them afterwards', async () => {
   const client = await server.connect();
   const value = 'x'.repeat(300_000);
   await client.must('MULTI');

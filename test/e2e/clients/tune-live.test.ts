@@ -71,7 +71,7 @@ test.runIf(process.platform !== 'win32')('Ctrl-C removes the HOTKEYS session', a
   expect(await run('HOTKEYS GET')).toBeNull();
 });
 
-test('names a slow command, and an idle server afterwards', async () => {
+test('diagnoses a slow command, and an idle server afterwards', async () => {
   const script = 'local n = 0 for i = 1, 3e5 do n = n + #tostring(i) end return n';
   expect(await untilLimit('slow-command', () => admin.must('EVAL', script, 0))).toMatch(/^EVAL .* 1 slow call /);
   await untilLimit('idle', async () => {});
@@ -80,7 +80,7 @@ test('names a slow command, and an idle server afterwards', async () => {
 test.each([
   ['noeviction', 'refused with OOM'],
   ['allkeys-random', 'evicted'],
-])('names memory with the policy %s', async (policy, reason) => {
+])('diagnoses memory as the bottleneck with the policy %s', async (policy, reason) => {
   await run(`CONFIG SET maxmemory 4mb maxmemory-policy ${policy}`);
   let next = 0;
   const write = () => repeat(100, () => `SETRANGE key:${next++} 20000 x`);
@@ -93,7 +93,7 @@ test.each([
   ['hot-key', () => 'BITOP NOT {tag}7 {tag}7', /^"\{tag\}7" had/],
   ['hot-shard', (n: number) => `BITOP NOT {tag}${n % 20} {tag}${n % 20}`, /^Shard \d had 100 %/],
   ['cores', (n: number) => `BITCOUNT {tag}${n % 20}`, /core|workers/],
-] as const)('names the limit %s', async (kind, line, reason) => {
+] as const)('diagnoses the bottleneck %s', async (kind, line, reason) => {
   await repeat(20, (n) => `SETRANGE {tag}${n} 65535 x`);
   const commands = Array.from({ length: 500 }, (_, n) => line(n).split(' '));
   let [pipelines, isDone] = [0, false];
@@ -106,7 +106,7 @@ test.each([
   await Promise.all(loads);
 });
 
-test('names a script that does not end', async () => {
+test('diagnoses an endless script, and suggests SCRIPT KILL', async () => {
   await run('CONFIG SET busy-reply-threshold 1');
   const ended = (await server.connect()).call('EVAL', 'while true do end', 0);
   await waitUntil('BUSY', async () => (await admin.call('GET', 'k')) !== null);
@@ -116,7 +116,7 @@ test('names a script that does not end', async () => {
   expect(report).toMatchObject({ kind: 'slow-command', nextStep: expect.stringContaining('SCRIPT KILL') });
 });
 
-test('names a disk that hangs', async () => {
+test('diagnoses the disk as the bottleneck while an fsync hangs', async () => {
   const disk = new HangingDisk();
   const options = { appendonly: 'yes', appendfsync: 'always' };
   const stalled = await servers.start({ ...disk.start, options, skeinOptions: { workers: 1, shards: 1 } });
@@ -133,7 +133,7 @@ test('names a disk that hangs', async () => {
 test.each([
   ['one key', () => 'INCR counter', 1],
   ['one hash tag', (n: number) => `INCR {tag}${n}`, 0],
-])('measures a load on %s', async (_, line, keyShare) => {
+])('reports the command count, the hottest shard and the key share of a load on %s', async (_, line, keyShare) => {
   const busyTime = async () => /worker0_busy_usec:\d+/.exec(String(await run('INFO load')))?.[0];
   const { before, after } = await withServer(access(), (link) =>
     watch(link, 0, async () => {

@@ -60,7 +60,7 @@ function against(command: ServerCommand): void {
   afterAll(() => server.remove());
 
   test.each(['all', 'client', 'one'] as const)(
-    'counts what the server counts, and finds every key: slots %s',
+    'the load generator reports the same command count as the server, and no read misses: slots %s',
     async (slots) => {
       await prepare({ ...SMALL, slots });
       const run = await generator.measure(target, { ...SMALL, slots }, 50, 0);

@@ -50,7 +50,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     for (const key of keys) expect(await client.call('GET', key)).toBe(key);
   });
 
-  test('create', async () => {
+  test('create forms a cluster that accepts writes', async () => {
     await manage(`create ${nodes.map((node) => node.address).join(' ')}`);
     await cluster.settled();
     // redis-cli moves the lowest slots of a node first.
@@ -66,7 +66,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     expect(await added.must('FCALL', 'one', 0)).toBe(1);
   });
 
-  test('reshard, to Redis and back', async () => {
+  test('reshard moves slots with their keys to a Redis node and back', async () => {
     await reshard(nodes[0], nodes[1], 6);
     expect(await nodes[1].must('DBSIZE')).toBe(60);
     await cluster.settled();
@@ -104,7 +104,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     expect(await manage(`fix ${nodes[0].address}`)).toContain(`Covering slot 3001 with ${nodes[0].address}`);
   });
 
-  test.each([TESTED, STOCK])('import from a single server ($kind)', async (command) => {
+  test.each([TESTED, STOCK])('import moves all keys from a standalone server ($kind)', async (command) => {
     const single = await servers.start({ command, skeinOptions: { workers: 1 } });
     const source = await single.connect();
     const names = Array.from({ length: 30 }, (_, i) => `imported:${keys.length + i}`);
@@ -124,7 +124,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     for (const key of keys) client.forget(slotOfKey(key));
   });
 
-  test('add-node as a replica of Redis', async () => {
+  test('add-node adds a replica that gets the data of its Redis master', async () => {
     const [added] = await cluster.startNodes([TESTED]);
     await manage(`add-node ${added.address} ${nodes[0].address} --cluster-slave --cluster-master-id ${nodes[1].id}`);
     await cluster.inSync(added, nodes[1]);

@@ -50,7 +50,7 @@ describeWith(['redis-server'], 'a reshard under load', () => {
     ['Skein to Skein', 0, 1],
     ['Skein to Redis', 6000, 2],
     ['Redis to Skein', 12_000, 0],
-  ])('key by key, %s', async (_, first, target) => {
+  ])('loses no write when slots move key by key, %s', async (_, first, target) => {
     const source = await cluster.ownerOf(first);
     const load = startLoad(first);
     for (let slot = first; slot < first + MOVED_SLOTS; slot++) {
@@ -65,7 +65,7 @@ describeWith(['redis-server'], 'a reshard under load', () => {
     expect(load.counts['ASK']).toBeGreaterThan(0);
   });
 
-  test.runIf(TESTED.kind === 'skein')('atomically: clients see nothing but MOVED', async () => {
+  test.runIf(TESTED.kind === 'skein')('loses no write and sends only MOVED when slots move atomically', async () => {
     const load = startLoad(2000);
     for (let first = 2000; first < 2000 + MOVED_SLOTS; first += SLOTS_AT_ONCE) {
       load.slots = Array.from({ length: SLOTS_AT_ONCE }, (_, i) => first + i);

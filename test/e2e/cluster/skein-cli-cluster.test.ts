@@ -32,7 +32,7 @@ describeWith(['redis-server', 'redis-cli'], 'skein cli with a cluster', () => {
   beforeAll(async () => void (await cluster.startNodes([SKEIN, STOCK, STOCK, STOCK, STOCK, SKEIN])));
   afterAll(() => servers.removeAll());
 
-  test('create changes nothing if the nodes do not fit or the user does not agree', async () => {
+  test('create changes nothing with too few or duplicate nodes, or without confirmation', async () => {
     expect((await cli(`--cluster create ${addresses()} --cluster-replicas 2`)).stderr).toContain('At least 9 nodes');
     expect((await cli(`--cluster create ${addresses()} ${nodes[0].address}`)).stderr).toContain('are the same node');
     expect((await cli(`--cluster create ${addresses()}`, 'no\n')).code).toBe(1);
@@ -56,7 +56,7 @@ describeWith(['redis-server', 'redis-cli'], 'skein cli with a cluster', () => {
     expect(await nodes[2].must('GET', key)).toBe('a');
   });
 
-  test('check accepts a whole cluster', async () => {
+  test('check exits with 0 for a healthy cluster', async () => {
     await cluster.settled();
     expect((await likeRedisCli(`--cluster check ${nodes[1].address}`)).code).toBe(0);
   });

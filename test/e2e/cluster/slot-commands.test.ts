@@ -44,7 +44,7 @@ describe.skipIf(valkey === null || redis === null)('cluster mode', () => {
     return cluster.nodes.find(({ port }) => reply.message.endsWith(`:${port}`))!.call(...command);
   };
 
-  test('a cursor goes through nodes of Skein and Valkey, and FLUSHSLOT deletes one slot', async () => {
+  test('CLUSTERSCAN returns the keys of Skein and Valkey nodes, and FLUSHSLOT deletes one slot', async () => {
     await checkScans(call);
     const [first, , last] = cluster.nodes;
     await cluster.openSlot(3300, first, last);

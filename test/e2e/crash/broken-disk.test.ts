@@ -57,7 +57,7 @@ async function expectAll(server: ServerProcess, keys: readonly string[]): Promis
 
 describeSkein('a disk that', () => {
   describeWith(['prlimit'], 'is full', () => {
-    test.each(['always', 'everysec', 'no'])('appendfsync %s', async (appendfsync) => {
+    test.each(['always', 'everysec', 'no'])('writes are rejected until space is free: %s', async (appendfsync) => {
       const start = { ...OPTIONS, options: { ...OPTIONS.options, appendfsync }, command: serverUnderTest() };
       const server = await servers.start(start);
       limitFiles(server, 300_000);
@@ -76,7 +76,7 @@ describeSkein('a disk that', () => {
       ['no', 'OK'],
       ['everysec', 'OK'],
       ['always', 'ERR'],
-    ])('when the journal is switched off while it is full, appendfsync %s: %s', async (appendfsync, answer) => {
+    ])('appendfsync %s: CONFIG SET appendonly no replies %s, and no write is lost', async (appendfsync, answer) => {
       const start = { ...OPTIONS, options: { ...OPTIONS.options, appendfsync }, command: serverUnderTest() };
       const server = await servers.start(start);
       limitFiles(server, 300_000);
@@ -104,7 +104,7 @@ describeSkein('a disk that', () => {
       await expectAll(servers.add(await server.restart()), ['later', 'last', ...acknowledged]);
     });
 
-    test('a crash while it is full', async () => {
+    test('a crash loses no acknowledged write', async () => {
       const server = await servers.start({ ...OPTIONS, command: serverUnderTest() });
       limitFiles(server, 200_000);
       const { acknowledged } = await writeUntilRefused(server);

@@ -74,7 +74,7 @@ describeSkein('the commit log', () => {
     expect(hasLog(directory)).toBe(false);
   });
 
-  test('it follows the journal into a new data set, and a clean end removes it', async () => {
+  test('is recreated after the journal moves to another directory, and removed by a clean shutdown', async () => {
     const [first, second] = [newDirectory(), newDirectory()];
     const server = await servers.start({
       ...ALWAYS,

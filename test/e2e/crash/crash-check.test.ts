@@ -51,7 +51,7 @@ describe('commands over both shards', () => {
     ],
     1,
   );
-  test('all or nothing', () => {
+  test('a partly applied command is rejected', () => {
     expect(check(run, {})).not.toThrow();
     expect(check(run, { a: '1', b: '1' })).not.toThrow();
     expect(check(run, { a: '1' })).toThrow(/in part/);

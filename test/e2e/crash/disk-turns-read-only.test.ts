@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 
 describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
-  test.each(['always', 'everysec'])('appendfsync %s', async (appendfsync) => {
+  test.each(['always', 'everysec'])('causes write errors: appendfsync %s', async (appendfsync) => {
     disk = new LoopDisk(DISK_MEGABYTES);
     const options = { appendonly: 'yes', appendfsync, save: [900, 100_000] };
     const server = await servers.start({

@@ -126,7 +126,7 @@ async function killAndCompare(shards: number, command: Pick<StartOptions, 'comma
 }
 
 describeSkein(`durability rules (seed ${SEED})`, () => {
-  test.each([1, SHARDS])('random commands over keys of all rules, kill, restart: %i shards', async (shards) => {
+  test.each([1, SHARDS])('random writes under all rules recover as the rules require: %i shards', async (shards) => {
     await killAndCompare(shards, { command: serverUnderTest() });
   });
 
@@ -139,7 +139,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     await expect(killAndCompare(1, planted([plant]))).rejects.toThrow(/to deeply equal|to be .*0|cannot be loaded/);
   });
 
-  test('rules that change while the server runs', async () => {
+  test('after the rules change at run time, a restart restores only the keys that they journal', async () => {
     const start = {
       command: serverUnderTest(),
       directory: newDirectory(),

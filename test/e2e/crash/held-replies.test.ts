@@ -178,7 +178,7 @@ describeSkein('while syncs are held back', () => {
     await expectStories(server);
   });
 
-  test('policies and rules that are set at run time', async () => {
+  test('replies also wait under an appendfsync policy or a durability rule that is set at run time', async () => {
     const server = await start({});
     const admin = await server.connect();
     await admin.must('CONFIG', 'SET', 'appendfsync', 'no');
@@ -190,7 +190,7 @@ describeSkein('while syncs are held back', () => {
     expect(await earlyReplies(server, STORIES.unnamedKeys)).toEqual([]);
   });
 
-  test('an evicted key is not shown as absent', async () => {
+  test('a read of an evicted key waits until the eviction is durable', async () => {
     const before = 'EXPIRE {a}k 1000; CONFIG SET maxmemory-policy volatile-ttl';
     const held = ['CONFIG SET maxmemory 1; SET {a}x 1; DBSIZE', 'GET {a}k'];
     // SET evicts for only half a millisecond and leaves the rest to background eviction. The scenario waits for the

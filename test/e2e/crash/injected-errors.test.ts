@@ -85,7 +85,7 @@ async function expectKeys(server: ServerProcess, count: number): Promise<void> {
 
 describeSkein('a disk that fails', () => {
   describeWith(['strace'], 'with injected system call errors', () => {
-    test.each(['ENOSPC', 'EIO', 'EROFS'])('writes: %s, for a while', async (error) => {
+    test.each(['ENOSPC', 'EIO', 'EROFS'])('writes are rejected while %s lasts, and then resume', async (error) => {
       const server = await start('everysec');
       const client = await server.connect();
       expect(await writeKeys(client, 0, 100)).toEqual({ acknowledged: 100, refusal: '' });

@@ -201,7 +201,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     return hit;
   }
 
-  test.each(PHASES)('$name', async (where) => {
+  test.each(PHASES)('the data is recovered after a kill at: $name', async (where) => {
     if (MAX_PASSAGES === 0) {
       // Not every point is reached under each policy, so the next try uses the other one.
       for (let tries = 0; !(await crashAt([killsAt(where, 1 + ((SEED + tries) % 5))])); tries++) {
@@ -220,7 +220,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     expect(hits).toBeGreaterThan(0);
   });
 
-  test.each(REWRITE_PHASES)('rewrite: $name', async (where) => {
+  test.each(REWRITE_PHASES)('the data is recovered after a kill in a rewrite: $name', async (where) => {
     const passages = MAX_PASSAGES === 0 ? [1 + (SEED % 2)] : [1, 2];
     const hits: boolean[] = [];
     for (const passage of passages) hits.push(await crashAt([killsAt(where, passage)], true));
@@ -233,7 +233,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     await server.kill();
   });
 
-  test.each(RECOVERY_PHASES)('recovery: $name', async (where) => {
+  test.each(RECOVERY_PHASES)('the data is recovered after a kill during recovery: $name', async (where) => {
     const torn = PHASES.find(({ name }) => name === 'half written')!;
     const passages = MAX_PASSAGES === 0 ? [1 + (SEED % SHARDS)] : [1, SHARDS];
     for (const passage of passages) {

@@ -26,7 +26,7 @@ const shapes = [1, 2].flatMap((workers) =>
   ['always', 'everysec', 'no'].map((appendfsync) => ({ workers, appendfsync })),
 );
 
-describe(`seed ${SEED}`, () => {
+describe(`acknowledged writes survive kills under load (seed ${SEED})`, () => {
   test.each(shapes)('$workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
     const roll = dice(SEED);
     const skeinOptions = { workers, shards: SHARDS, 'cross-shard': roll(2) === 0 ? 'auto' : 'ring' };

@@ -87,7 +87,7 @@ const shapes = [1, 2].flatMap((workers) =>
   ['always', 'everysec', 'no'].map((appendfsync) => ({ workers, appendfsync })),
 );
 
-describeSkein(`hand-overs to blocked clients (seed ${SEED})`, () => {
+describeSkein(`blocking pops in a crash: no duplicates, and only in-flight elements are lost (seed ${SEED})`, () => {
   test.each(shapes)('killed: $workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
     const max = appendfsync === 'always' ? MAX_SYNCED_HAND_OVERS : MAX_HAND_OVERS;
     const account = await crashAgainAndAgain({ appendfsync, workers, rounds: ROUNDS, max });

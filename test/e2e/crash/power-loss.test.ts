@@ -129,7 +129,7 @@ describeSkein(`power loss (seed ${SEED})`, () => {
   test.each([
     ['always', ACKNOWLEDGED],
     ['no', NOTHING],
-  ] as const)('during journal rewrites: %s', async (appendfsync, durable) => {
+  ] as const)('during journal rewrites, the guarantee of appendfsync %s holds', async (appendfsync, durable) => {
     await crashAgainAndAgain({
       options: { appendfsync },
       rounds: 2 * ROUNDS,

@@ -39,14 +39,14 @@ async function run(...commands: (string | Command)[]): Promise<Reply> {
 const setRule = (rule: string) => run(['CONFIG', 'SET', 'durability-rule', rule]);
 const replay = () => run('DEBUG LOADAOF');
 
-test.each([[MAX_I64, 'ABSTTL'], ['9223372036854775000']])('RESTORE with the time %s %s', async (ttl, ...options) => {
+test.each([[MAX_I64, 'ABSTTL'], ['9223372036854775000']])('RESTORE TTL %s %s replays', async (ttl, ...options) => {
   const payload = String(await run('SET {a} value', 'DUMP {a}'));
   await run(['RESTORE', '{a}', ttl, payload, 'REPLACE', ...options], 'COPY {a} {b}');
   await replay();
   for (const key of ['{a}', '{b}']) expect(await run(['PEXPIRETIME', key])).toBe(Number.MAX_SAFE_INTEGER);
 });
 
-test.each(['DB 1', 'DB 2 DB 1'])('COPY … %s of a key that is not journalled', async (options) => {
+test.each(['DB 1', 'DB 2 DB 1'])('COPY … %s from an unjournalled key is replayed correctly', async (options) => {
   await setRule('cache:* none');
   await run('RPUSH cache:{a} x', `COPY cache:{a} {a} ${options}`, 'SELECT 1', 'LSET {a} 0 y');
   await replay();
@@ -93,7 +93,7 @@ test('a journal that is turned on has the function libraries', async () => {
 });
 
 test.each(['ZREMRANGEBYLEX {a} (a [b', 'ZRANGESTORE {a} {a} (a [b BYLEX'])(
-  '%s with different scores, replayed in another encoding',
+  '%s on members with different scores gives the same result when replayed in another encoding',
   async (command) => {
     await run('CONFIG SET zset-max-listpack-entries 0', 'ZADD {a} 0 a 0 b 13 2 inf 1', command);
     const members = await run('ZRANGE {a} 0 -1');
@@ -103,7 +103,7 @@ test.each(['ZREMRANGEBYLEX {a} (a [b', 'ZRANGESTORE {a} {a} (a [b BYLEX'])(
   },
 );
 
-test('the latest expiry time of a Redis snapshot can be recorded and saved', async () => {
+test('the maximum 64-bit expiry time in an RDB file is clamped, and survives a reload and a save', async () => {
   const skeinOptions = { rdbchecksum: 'no', 'enable-debug-command': 'yes', workers: 1, shards: 2 };
   const first = await servers.start({ command: SKEIN, skeinOptions });
   client = await first.connect();

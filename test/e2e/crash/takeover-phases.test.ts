@@ -46,7 +46,7 @@ const PHASES: [string, Plant][] = [
 /** Files with these names are meant to remain. */
 const KEPT = /^(\.gitignore$|appendonly\.aof|shard-\d+$|skein\.manifest$|skein\.taken-over$)/;
 
-describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
+describeWith(['redis-server'], 'a kill during the import of Redis files loses no data', () => {
   const servers = new ServerGroup();
   const home = mkdtempSync(join(tmpdir(), 'skein-takeover-'));
   let stock: ServerProcess;

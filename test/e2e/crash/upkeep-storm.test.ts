@@ -232,7 +232,7 @@ async function weather(
 }
 
 describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
-  test('on a disk that fails, with kills: nothing is lost, nothing is stuck', async () => {
+  test('with disk failures and kills, no write is lost and no operation hangs', async () => {
     await weather(ROUNDS, SEED);
   });
 

@@ -169,7 +169,7 @@ const PAUSED_COMMITS: Plant = {
   replacement: `if ((wanted || due) && !process.getBuiltinModule('fs').existsSync('${NO_COMMITS}'))`,
 };
 
-describeSkein('replies while the disk fails', () => {
+describeSkein('each command gets the expected reply or error while the disk fails', () => {
   test.each([
     [1, 'auto'],
     [2, 'auto'],

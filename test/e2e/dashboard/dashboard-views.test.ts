@@ -68,7 +68,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await card.textContent()).toContain('Limit1 MBUsed977 KB');
   });
 
-  test('names the limit, and the hot key once keys are tracked', async () => {
+  test('diagnoses memory or a hot shard as the bottleneck, and a hot key once HOTKEYS runs', async () => {
     const own = await tests.startServer({ options: { maxmemory: 1 } });
     const writer = await own.server.connect();
     const page = await tests.open(own.address);

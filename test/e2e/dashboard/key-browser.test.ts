@@ -196,7 +196,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
     }
   });
 
-  test('a new key does not change one that somebody creates at the last moment', async () => {
+  test('adding a key does not modify one that another client creates concurrently', async () => {
     const page = await tests.open(address);
     await interfere(page, 'mine', ['RPUSH', 'k', 'theirs']);
     await (await addKey(page, 'list', 'k', '5000', 'mine')).getByText('already exists').waitFor();
@@ -217,7 +217,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
     ['hash', ['HSET', 'k', 'field'], ['HGET', 'k', 'field']],
     ['sorted set', [], ['ZSCORE', 'k', 'member']],
     ['document', ['JSON.SET', 'k', '$'], ['JSON.GET', 'k']],
-  ])('an edit of a %s does not overwrite a change at the last moment', async (type, start, read) => {
+  ])('an edit of a %s does not overwrite a concurrent change made just before saving', async (type, start, read) => {
     const write = (value: number) => (type === 'sorted set' ? ['ZADD', 'k', value, 'member'] : [...start, value]);
     await client.must(...write(1.5));
     const page = await openKey('k');

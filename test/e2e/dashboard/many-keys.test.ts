@@ -28,7 +28,7 @@ describeWith([CHROMIUM], 'a million keys in the dashboard', () => {
     return Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(text)?.[1] ?? 0);
   };
 
-  test('are shown and searched in small steps', async () => {
+  test('are listed and searched with incremental SCAN calls, never with KEYS', async () => {
     const page = await tests.open(`${address}#/keys`);
     const rows = page.getByRole('region', { name: 'Keys' }).getByRole('listitem');
     await waitUntil('the first page', async () => (await rows.count()) === 100);

@@ -9,7 +9,7 @@ import { DashboardTests } from './dashboard-browser.ts';
 const SHOES = 'name TEXT WEIGHT 2 city TAG price AS cost NUMERIC SORTABLE';
 const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2';
 
-describeWith([CHROMIUM], 'the view of search', () => {
+describeWith([CHROMIUM], 'the search view of the dashboard', () => {
   const tests = new DashboardTests();
   let address: string;
   let client: RespClient;

@@ -32,7 +32,7 @@ function agreeWithValkey(words: Words, expected: Buffer, actual: Buffer): boolea
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-describe.each(['redis-8.8', 'valkey-9.1'] satisfies ReferenceName[])('%s', (name) => {
+describe.each(['redis-8.8', 'valkey-9.1'] satisfies ReferenceName[])('newer commands reply as on %s', (name) => {
   const command = referenceServer(name);
   test.skipIf(command === null).each([2, 3] as const)(
     'RESP%i',

@@ -44,7 +44,7 @@ function collectWarnings(): string[] {
   return texts;
 }
 
-describe('the settings of a newcomer', () => {
+describe('the settings of a process that opens a directory in use', () => {
   test('apply, and outlast a take-over by a process that has the old ones', async () => {
     const [dir, warnings] = [newDirectory(), collectWarnings()];
     const old = { dir, maxmemory: '100mb', hz: 20 };
@@ -115,14 +115,14 @@ describe('the settings of a newcomer', () => {
     }
   });
 
-  test('apply if the newcomer is in the same thread, as after a hot reload', async () => {
+  test('apply if the server was opened in the same thread, as after a hot reload', async () => {
     const dir = newDirectory();
     const first = await open({ dir, maxmemory: 2 ** 29 });
     await open({ dir, maxmemory: 2 ** 30 });
     expect(await config(first, 'maxmemory')).toEqual({ maxmemory: String(2 ** 30) });
   });
 
-  test.runIf(process.platform !== 'win32')('are completed by those who rejoin, if it is the owner', async () => {
+  test.runIf(process.platform !== 'win32')('are merged with those of rejoining processes if it is owner', async () => {
     const dir = newDirectory();
     const options = { dir, maxmemory: 2 ** 30, hz: 20 };
     const owner = await spawn(options);
@@ -149,7 +149,7 @@ describe('the next owner', () => {
     expect(owners).toEqual(workers.map(() => first.child.pid));
   });
 
-  test.runIf(process.platform !== 'win32')('is another one if the youngest does not act', async () => {
+  test.runIf(process.platform !== 'win32')('is an older process if the youngest is unresponsive', async () => {
     const dir = newDirectory();
     const [owner, older, youngest] = [await spawn({ dir }), await spawn({ dir }), await spawn({ dir })];
     youngest.child.kill('SIGSTOP');

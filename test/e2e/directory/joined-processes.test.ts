@@ -64,7 +64,7 @@ describe('a process that joins', () => {
       await expect(refused()).rejects.toThrow('opened the directory first');
   });
 
-  test('does not repeat a script whose own error has a code of CLIENT ONCE', async () => {
+  test('does not retry a script that returns a CLIENT ONCE error code as its own error', async () => {
     const { db } = await pair();
     const script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";
     for (const code of ['NOSESSION', 'SEQCONFLICT', 'OLDSEQ']) {
@@ -73,7 +73,7 @@ describe('a process that joins', () => {
     }
   });
 
-  test('runs its promises in order, each with an answer of its own, and before close()', async () => {
+  test('runs async calls in order, settles each separately, and completes them before close()', async () => {
     const { owner, server, db } = await pair();
     db.set('text', 'x');
     const calls = Array.from({ length: 1000 }, (_, i) => (i % 10 < 7 ? db.async.incr('n') : db.async.get('n')));
@@ -94,7 +94,7 @@ describe('a process that joins', () => {
     expect(() => db.get('n')).toThrow('is closed');
   });
 
-  test('writes after its records were flushed, and deletes when the memory is full', async () => {
+  test('can write after flush() has deleted its CLIENT ONCE session, and can delete at maxmemory', async () => {
     const { owner, server, db } = await pair();
     for (let round = 0; round < 2; round++) {
       expect(db.watch('n', (transaction) => transaction.incr('n').exec())).toEqual([1]);
@@ -174,7 +174,7 @@ describe('a take-over', () => {
     await owner.exited;
   });
 
-  test('runs writes that travel together once, and no read sees a later write', async () => {
+  test('runs each write of a pipeline once, and no read sees a later write', async () => {
     const { owner, db } = await pair();
     await owner.run("dieAfter(':3000')");
     const add = () => db.async.incrby('n', 1000);
@@ -214,7 +214,7 @@ describe('a take-over', () => {
   test.each([
     ['before', null],
     ['after', '1000'],
-  ])('learns from the next owner what a commit has done: the owner dies %s it writes', async (moment, value) => {
+  ])('reports the true outcome of a commit if the owner dies %s the journal write', async (moment, value) => {
     const { owner, db } = await pair();
     await owner.run(`dieAtJournal('INCRBY', '${moment}')`);
     const commit = (): number => db.transaction((tx) => tx.incrby('n', 1000), { timeout: 120_000 });
@@ -223,7 +223,7 @@ describe('a take-over', () => {
     expect(db.get('n')).toBe(value);
   });
 
-  test('says so if the outcome or the reply is lost', async () => {
+  test('throws an unknown-outcome error if the outcome or the reply of a call is lost', async () => {
     const first = await pair();
     await first.owner.run("dieBefore('PUBLISH')");
     expect(() => first.db.publish('news', 'hello')).toThrow(UNKNOWN);
@@ -235,7 +235,7 @@ describe('a take-over', () => {
     expect(db.get('n')).toBe('1000');
   });
 
-  test('lets iterators miss no key', async () => {
+  test('does not make scan iterators miss a key', async () => {
     const { owner, db } = await pair();
     await owner.run("for (let i = 0; i < 2000; i++) db.set(String(i), '')");
     const [plain, promised] = [db.scanIterator(), db.async.scanIterator()];
@@ -248,7 +248,7 @@ describe('a take-over', () => {
     expect(found.map(({ size }) => size)).toEqual([2000, 2000]);
   });
 
-  test.runIf(IS_UNIX)('by a newcomer without the access rules ends nobody', async () => {
+  test.runIf(IS_UNIX)('by a process without the ACL users only causes a warning in rejoining processes', async () => {
     const dir = newDirectory();
     const options = { dir, user: 'reader on nopass +get ~*', ...PATIENT };
     const owner = await Opener.open(options);
@@ -264,7 +264,7 @@ describe('a take-over', () => {
     expect(await worker.run("db.get('k')")).toBe('v');
   });
 
-  test('keeps the settings and the port that the owner has named', async () => {
+  test('keeps the settings and the port that the previous owner configured', async () => {
     const port = await freePort();
     const { dir, owner, db } = await pair({ port, maxmemory: '100mb', requirepass: 'secret' });
     const third = await Opener.open({ dir, ...PATIENT, port, maxmemory: 100 * 2 ** 20 });
@@ -291,7 +291,7 @@ describe('a blocked owner', () => {
     );
   };
 
-  test('gives a timeout with advice, and the advice works', async () => {
+  test('causes a timeout error that recommends ownThread, and ownThread avoids the timeout', async () => {
     const [dir, other] = [newDirectory(), newDirectory()];
     expect(await runScript(await Opener.open({ dir }), dir, 100)).toMatch(/not responded for 100 ms.*ownThread/);
     expect(await runScript(await Opener.open({ dir: other, ownThread: true }), other, PATIENT.ownerTimeout)).toBe(
@@ -299,7 +299,7 @@ describe('a blocked owner', () => {
     );
   });
 
-  test.runIf(IS_UNIX)('fails calls in both forms, keeps its lock, and serves again later', async () => {
+  test.runIf(IS_UNIX)('makes sync and async calls fail, keeps its lock, and serves again when resumed', async () => {
     const { owner, server, db } = await pair({}, { ownerTimeout: 3000 });
     await db.async.set('k', 'v');
     db.set('n', 0);
@@ -312,7 +312,7 @@ describe('a blocked owner', () => {
     expect([db.get('k'), info(server, 'process_id')]).toEqual(['v', String(owner.child.pid)]);
   });
 
-  test.runIf(IS_UNIX)('fails the calls that wait behind the first one together with it', async () => {
+  test.runIf(IS_UNIX)('makes all pending calls time out together with the first one', async () => {
     const { owner, db } = await pair({}, { ownerTimeout: 3000 });
     await db.async.get('k');
     owner.child.kill('SIGSTOP');
@@ -338,7 +338,7 @@ describe('who may open', () => {
     expect(third.db.get('k')).toBe('v');
   });
 
-  test('the program and the library refuse each other', async () => {
+  test('a standalone server and an embedded server cannot open a directory that the other uses', async () => {
     const servers = new ServerGroup();
     const directory = newDirectory();
     onTestFinished(() => servers.removeAll());

@@ -159,7 +159,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect([db.dbsize(), transact((tx) => tx.incr('n'))]).toEqual([0, 1]);
   });
 
-  test('nothing escapes a transaction', async () => {
+  test('a transaction rejects async calls, MULTI, WATCH, admin commands and use of tx after its end', async () => {
     const { db, transact } = await start();
     for (const call of [() => db.multi().incr('a').exec(), () => db.watch('a', () => 0)])
       expect(() => transact<unknown>(call), String(call)).toThrow(INVALID_STATE);

@@ -89,7 +89,7 @@ test('servers of one program that share a directory save their own keys', async 
   }
 });
 
-test('a server with save points keeps those of all modes out, unless their files have other names', async () => {
+test('a server with save points locks its RDB file against other servers, but not other file names', async () => {
   const directory = newDirectory();
   await servers.start(inside(directory, SNAPSHOTS));
   for (const options of [SNAPSHOTS, JOURNAL, { raft: 'yes', 'raft-port': await freePort() }])
@@ -97,7 +97,7 @@ test('a server with save points keeps those of all modes out, unless their files
   await servers.start(inside(directory, { ...SNAPSHOTS, dbfilename: 'other.rdb' }));
 });
 
-test('a server that writes only when asked is refused then, until the owner is dead', async () => {
+test('a server without persistence cannot save or enable the AOF while another owns the directory', async () => {
   const directory = newDirectory();
   const owner = await servers.start(inside(directory, JOURNAL));
   await (await owner.connect()).must('SAVE');
@@ -114,7 +114,7 @@ test('a server that writes only when asked is refused then, until the owner is d
   expect(await refusal(inside(directory, JOURNAL, ELSEWHERE))).toMatch(IN_USE);
 });
 
-test('a replica does not put the snapshot of its master over that of another server', async () => {
+test('a replica does not save the snapshot of its master to the RDB path of another server', async () => {
   const directory = newDirectory();
   const owner = await servers.start(inside(directory, SNAPSHOTS));
   const master = await servers.start(inside(newDirectory(), {}));

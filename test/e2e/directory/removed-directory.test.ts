@@ -64,7 +64,7 @@ test('with a journal, writes are refused when its files are moved away', async (
   await becomesUnready(server, 'disk-failed');
 });
 
-test('a node of a cluster ends when its directory is gone', async () => {
+test('a cluster node exits with status 1 when its directory is removed', async () => {
   const server = await start({ 'cluster-enabled': 'yes', 'cluster-port': await freePort() });
   remove(server.directory);
   expect((await server.exit()).code).toBe(1);
@@ -114,7 +114,7 @@ test.each([false, true])('close() fails at once after the removal, with ownThrea
   await expect(server.close()).rejects.toMatchObject({ code: 'SKEIN_SAVE_FAILED' });
 });
 
-test('the only member of a Raft group answers like a single server', async () => {
+test('the only Raft member rejects writes and SHUTDOWN but serves reads after its files are replaced', async () => {
   const member = await group.add();
   const [busy, client] = [await member.connect(), await member.connect()];
   await client.must('SET', 'k', 1);
@@ -141,7 +141,7 @@ test('a Raft member notices that the files of its region are removed', async () 
   await becomesUnready(member, 'disk-failed');
 });
 
-test('a Raft leader hands over, and the group goes on', async () => {
+test('a Raft leader whose directory is removed is replaced, and the group accepts writes', async () => {
   const [leader, other] = await group.start(3);
   const { raft_leader_id: before } = await raftInfo(leader);
   remove(leader.directory);

@@ -55,7 +55,7 @@ test('workers of node:cluster each have their own directory and port', async () 
 test.each([
   ['directory without a journal', "{ dir, appendonly: false, save: '900 1' }", 'in use by another server'],
   ['Unix socket', "{ unixsocket: dir + '/socket' }", 'another server listens there'],
-])('of workers with the same %s, one starts and the others say why not', async (_, options, reason) => {
+])('of workers with the same %s, one starts and the others fail with the reason', async (_, options, reason) => {
   const refused = expect.stringContaining(reason);
   expect(await inClusterWorkers(options)).toEqual([refused, refused, 'own data']);
 });
@@ -68,7 +68,7 @@ test.skipIf(!canUnshare)('a server starts and closes without a loopback interfac
   expect(await linesOf(code, ['unshare', ...OWN_NETWORK, process.execPath])).toEqual(['1']);
 });
 
-test('the host is an address on which the server listens', async () => {
+test('server.host skips an optional bind address that could not be bound', async () => {
   const { createServer } = await builtLibrary();
   // The "-" marks the first address as optional. That address is reserved for documentation, so binding to it fails.
   await using server = await createServer({ bind: '-192.0.2.1 127.0.0.1' });

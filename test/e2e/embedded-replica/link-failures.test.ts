@@ -34,7 +34,7 @@ test('without waitForSync, reads throw until the data is there', async () => {
   expect(await written).toEqual({ resolved: ['value', '1'] });
 });
 
-test('a lost link is reported, comes back, and brings the write that has waited for it', async () => {
+test('a lost link emits down and up, and a pending write resolves after the link is restored', async () => {
   const { master, proxy, db, replica } = await startBehindProxy();
   const events: string[] = [];
   const removed = () => events.push('removed');
@@ -92,7 +92,7 @@ test('after the timeout, the error of a write says whether it has run', async ()
   await master.db.async.call('CLIENT', 'UNPAUSE');
 });
 
-test('a write that a new master lacks is reported, although its offset is reached', async () => {
+test('a write that the new master lacks fails with SKEIN_HISTORY_CHANGED, even at a higher offset', async () => {
   const { master, proxy, db } = await startBehindProxy();
   const next = await startServer();
   await startReplica(next.port);
@@ -148,7 +148,7 @@ test.each([
   expect(source.db.call('INFO', 'stats')).toContain(`sync_full:${source === master ? 2 : 1}`);
 });
 
-test('without a directory, a key arrives that other replicas load from a file', async () => {
+test('a replica without a directory loads a key that exceeds the usual limit of a diskless load', async () => {
   const master = await startServer({ rdbcompression: false, rdbchecksum: false });
   const bytes = master.db.setrange('large', MAX_ENTRY_BYTES.withFiles, 'end');
   const { db } = await startReplica(master.port, { rdbchecksum: false });
@@ -164,7 +164,7 @@ test('a replica that cannot apply a write says so, and keeps its last state', as
   await expect(replica.caughtUp({ timeout: 50 })).rejects.toMatchObject({ code: 'SKEIN_REPLICA_BEHIND' });
 });
 
-test('what waits for the master is bounded, and ends with the server', async () => {
+test('calls that wait for the master are limited in number and size, and fail when the server closes', async () => {
   const { server, proxy, db, replica } = await startBehindProxy();
   const isRefused = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'SKEIN_QUEUE_FULL' });
   proxy.hold('client');
@@ -189,7 +189,7 @@ test.each(['+', '-'])('an aborted pop loses no element (ACL rule %sclient|unbloc
   await expectAbortsToLoseNothing(db, master.db);
 });
 
-test('an abort takes a blocking command back', async () => {
+test('aborting a blocking command unblocks it on the master, and it pops no later element', async () => {
   const { master, db } = await startBehindProxy();
   const blocked = (count: number) => () =>
     String(master.db.call('INFO', 'clients')).includes(`blocked_clients:${count}`);

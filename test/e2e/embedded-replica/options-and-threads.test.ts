@@ -46,7 +46,7 @@ test('rediss:// needs no certificate of its own, and trusts only a known authori
   await expect(startReplica(url, { 'tls-ca-cert-file': FILES.stranger.cert })).rejects.toMatchObject(refusal);
 });
 
-test('a public authority counts only with the right name, and only if the settings name no authority', async () => {
+test('a default CA is trusted only with a matching host name, and only if no CA is configured', async () => {
   const { getCACertificates, setDefaultCACertificates } = tls;
   const before = getCACertificates('default');
   onTestFinished(() => setDefaultCACertificates(before));
@@ -64,7 +64,7 @@ test('a public authority counts only with the right name, and only if the settin
   expect(await link(named, { 'tls-ca-cert-dir': dirname(FILES.stranger.cert) })).toContain('certificate');
 });
 
-test('the password of the master is not shown on a port that nobody has asked for', async () => {
+test('a replica with a master password opens no port unless one is requested', async () => {
   const [open, locked] = [await startServer(), await startServer({ requirepass: 'secret' })];
   const hasPort = async (options: ServerOptions) => (await startServer(options)).port !== 0;
   expect(await hasPort({ replicaof: locked.url })).toBe(false);
@@ -75,7 +75,7 @@ test('the password of the master is not shown on a port that nobody has asked fo
   ]);
 });
 
-test('writes find the master behind a replica, but not a stranger at its address', async () => {
+test('writes reach the master through a chained replica, and never another server at its address', async () => {
   const [master, stranger] = [await startServer(), await startServer()];
   const proxy = await startProxy(master.port);
   const middle = await startReplica(proxy.port, { port: 0 });
@@ -88,12 +88,12 @@ test('writes find the master behind a replica, but not a stranger at its address
   expect(stranger.db.withDatabase(1).dbsize()).toBe(0);
 });
 
-test('a database that the master lacks is not reported as a failure of the network', async () => {
+test('a write to a database that the master lacks fails with ERR, not with a network error', async () => {
   const { db } = await startReplica((await startServer()).port);
   await expect(db.withDatabase(99).async.set('key', 1)).rejects.toMatchObject({ code: 'ERR' });
 });
 
-test('watches use a connection again, unless it still watches keys', async () => {
+test('watch() reuses its connection, unless that connection still watches keys', async () => {
   const master = await startServer();
   const { db } = await startReplica(master.port);
   const connections = () => Number(/connections_received:(\d+)/.exec(String(master.db.call('INFO', 'stats')))![1]);

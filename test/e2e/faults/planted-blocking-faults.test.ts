@@ -72,13 +72,13 @@ async function isSeen(hunt: Hunt, plants: readonly Plant[], rounds: number, roun
 test.each([
   ['a claim is not a compare-exchange', CLAIM_NOT_EXCHANGED, elements],
   ['waiters are served after the latch was released', SERVED_AFTER_RELEASE, thieves],
-] as [string, Plant[], Hunt][])('%s: found', async (_, plants, hunt) => {
+] as [string, Plant[], Hunt][])('the checker detects a planted fault: %s', async (_, plants, hunt) => {
   expect(await isSeen(hunt, plants, ROUNDS, ROUND_MS)).toBe(true);
 });
 
 test.each([
   ['elements', elements],
   ['thieves', thieves],
-] as [string, Hunt][])('the same delay without a fault: %s', async (_, hunt) => {
+] as [string, Hunt][])('the checker reports nothing for the same delay without a fault: %s', async (_, hunt) => {
   expect(await isSeen(hunt, SLOW_SERVING, 2, TIMEOUT_MS)).toBe(false);
 });

@@ -83,7 +83,7 @@ const FAULTS: readonly (Plant & { name: string; finding: RegExp })[] = [
   },
 ];
 
-test.each(FAULTS)('$name', async (fault) => {
+test.each(FAULTS)('the simulation detects a planted fault: $name', async (fault) => {
   const { nodeOptions, env } = planted([fault]);
   const args = [...nodeOptions, join(import.meta.dirname, '../../simulation/cluster/simulate-bus.ts')];
   const options = { env: { ...process.env, ...env, BUS_SEED: '1', BUS_SEEDS: '1000' }, timeout: 200_000 };

@@ -173,7 +173,7 @@ const FAULTS: [string, string, Plant[], Hunt][] = [
   ['a forwarded command that gets its reply before it runs', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
 ];
 
-test.each(FAULTS)('%s is found: %s', async (_, __, plants, hunt) => {
+test.each(FAULTS)('%s is detected: %s', async (_, __, plants, hunt) => {
   expect(await search(hunt, plants, true)).toMatch(/not linearizable/);
 });
 
@@ -184,7 +184,7 @@ const CONTROLS: [string, Plant, Hunt][] = [
   ['forwarded commands', SLOW_OWNER, FORWARDED],
 ];
 
-test.each(CONTROLS)('the same delays without the fault: %s', async (_, plant, hunt) => {
+test.each(CONTROLS)('no violation is reported for the same delays without the fault: %s', async (_, plant, hunt) => {
   expect(await search(hunt, [plant], false)).toBe(null);
 });
 

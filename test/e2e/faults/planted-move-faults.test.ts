@@ -34,7 +34,7 @@ test.each<[string, Plant]>([
     'the database is forgotten',
     { file: 'src/server/net/passage/packed-session.ts', text: 'id), fields)', replacement: 'id), fields, { db: 0 })' },
   ],
-])('%s: found', async (_, plant) => {
+])('the checker detects a planted fault: %s', async (_, plant) => {
   const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
   const server = await servers.start({ ...planted([plant]), options, skeinOptions: { workers: 2, shards: 2 } });
   await expect(moveRace(server, 20_000, TIMEOUT_MS, RAW_CLIENTS)).rejects.toThrow(

@@ -300,7 +300,7 @@ const FAULTS: readonly Fault[] = [
   },
 ];
 
-test.each(FAULTS)('$name', async (fault) => {
+test.each(FAULTS)('the simulation detects a planted fault: $name', async (fault) => {
   const { nodeOptions, env } = planted([fault]);
   const args = [...nodeOptions, join(import.meta.dirname, '../../simulation/raft/run-check.ts'), ...fault.check];
   const { stdout } = await promisify(execFile)(process.execPath, args, {

@@ -22,7 +22,7 @@ async function startPair(plants: readonly Plant[]): Promise<ServerPair<HoldingRe
   return pair;
 }
 
-describeWith(['redis-server'], 'a fault run finds', () => {
+describeWith(['redis-server'], 'the replication fault checks detect', () => {
   test('a WAIT that counts replicas which do not have the write', async () => {
     const pair = await startPair([
       { file: 'src/storage/backlog/replica-table.ts', text: '+ word] >= offset', replacement: '+ word] >= 0' },

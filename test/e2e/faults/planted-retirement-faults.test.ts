@@ -57,7 +57,7 @@ async function retire(plants: Plant[]) {
   return { admin, retiring, written, greeted };
 }
 
-test('retiring threads wait and lose nothing; a thread that cannot start only fails CONFIG SET', async () => {
+test('retiring threads finish pending work, and a thread that cannot start only fails CONFIG SET', async () => {
   const { admin, retiring, written, greeted } = await retire([START_FAILS]);
   expect([retiring, await written, await greeted]).toEqual([2, 'OK', 'PONG']);
   await expect(admin.must('CONFIG', 'SET', 'workers', 2, 'hz', 12)).rejects.toThrow(
@@ -67,7 +67,7 @@ test('retiring threads wait and lose nothing; a thread that cannot start only fa
   expect([await infoNumber(admin, 'workers'), await admin.must('EXISTS', 'key')]).toEqual([1, 1]);
 });
 
-test('threads that exit too early: found', async () => {
+test('a planted fault is detected: retiring threads that exit too early lose a write and a client', async () => {
   const { admin, retiring, greeted } = await retire(FAULTS);
   expect([retiring, await admin.must('EXISTS', 'key'), await greeted]).toEqual([0, 0, 'lost']);
 });

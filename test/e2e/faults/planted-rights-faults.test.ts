@@ -33,7 +33,7 @@ test.each([
       { file: 'src/engine/dispatch/waiting/waiting-commands.ts', text: 'this.refuseUser(item) ??', replacement: '' },
     ],
   ],
-] as [string, Plant[]][])('%s: found', async (_, plants) => {
+] as [string, Plant[]][])('the checker detects a planted fault: %s', async (_, plants) => {
   const server = await servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 4 } });
   for (let round = 0; round < ROUNDS; round++) if ((await revocationRace(server, 4)).after > 0) return;
   expect.fail(`not found in ${ROUNDS} rounds`);

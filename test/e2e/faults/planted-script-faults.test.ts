@@ -88,13 +88,13 @@ const FAULTS: [string, string, readonly Plant[], Hunt][] = [
   ['the undo leaves out one block', 'the bank', ONE_BLOCK_NOT_UNDONE, bank],
 ];
 
-test.each(FAULTS)('%s: found by %s', async (_, __, plants, hunt) => {
+test.each(FAULTS)('the planted fault "%s" is detected by %s', async (_, __, plants, hunt) => {
   expect(await search(hunt, plants, ROUNDS, true)).not.toBe(null);
 });
 
 test.each([
   ['appends', lists],
   ['the bank', bank],
-] as [string, Hunt][])('the same delays without a fault: %s', async (_, hunt) => {
+] as [string, Hunt][])('no violation is reported for the same delays without a fault: %s', async (_, hunt) => {
   expect(await search(hunt, [SLOW], CONTROL_ROUNDS, false)).toBe(null);
 });

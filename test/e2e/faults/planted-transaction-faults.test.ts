@@ -92,13 +92,13 @@ const FAULTS: [string, string, readonly Plant[], Hunt][] = [
   ['watches are read before the latches are taken', 'appends', WATCHES_READ_TOO_EARLY, lists],
 ];
 
-test.each(FAULTS)('%s: found by %s', async (_, __, plants, hunt) => {
+test.each(FAULTS)('the planted fault "%s" is detected by %s', async (_, __, plants, hunt) => {
   expect(await search(hunt, plants, ROUNDS, true)).not.toBe(null);
 });
 
 test.each([
   ['appends', lists],
   ['the bank', bank],
-] as [string, Hunt][])('the same delay without a fault: %s', async (_, hunt) => {
+] as [string, Hunt][])('no violation is reported for the same delay without a fault: %s', async (_, hunt) => {
   expect(await search(hunt, [SLOW], CONTROL_ROUNDS, false)).toBe(null);
 });

@@ -26,7 +26,7 @@ async function connect<Version extends 2 | 3>(RESP: Version) {
   return client;
 }
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i, and the keyspace events of its changes', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 runs BF commands in RESP%i, and they emit keyspace events', async (resp) => {
   const [client, subscriber] = [await connect(resp as 3), await connect(3)];
   const [{ bf }, key] = [client, `node${resp}`];
   const events: string[] = [];
@@ -44,14 +44,14 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i, and the keyspace events of i
   await Promise.all([client.close(), subscriber.close()]);
 });
 
-test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+test.skipIf(python === null).each(['2', '3'])('redis-py runs the BF commands in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-bloom.py', import.meta.url));
   const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
   expect(stderr).toBe('');
   expect(JSON.parse(stdout)).toEqual([true, true, [false, true], [false, true], true, [true, false], 3, 50]);
 });
 
-test('REST', async () => {
+test('BF.MADD works over REST', async () => {
   const answer = await fetch(`${server.url}/bf.madd/rest/a/a`, {
     method: 'POST',
     headers: { authorization: 'Bearer any' },
@@ -59,7 +59,7 @@ test('REST', async () => {
   expect(await answer.json()).toEqual({ result: [1, 0] });
 });
 
-test('a replica gets the records wrapped, also one that ends before a refused item', async () => {
+test('BF commands replicate as wrapped records, and BF.MADD omits an item that was refused', async () => {
   let stream = '';
   const replica = connectSocket(server.process.port, '127.0.0.1');
   replica.on('error', (error) => expect.soft(error).toBeUndefined());

@@ -194,7 +194,7 @@ describe('a value stays the same through', () => {
     await expectAll(client);
   });
 
-  test('a script that is undone', async () => {
+  test('the rollback and restart of a script', async () => {
     const script = "redis.call(unpack(ARGV)); redis.call('get', '{b}'); return redis.call('get', '{c}')";
     for (const { key, size, sample } of KEYS) {
       await client.must('COPY', key, `${key}:script`);

@@ -25,7 +25,7 @@ async function connect<Version extends 2 | 3>(RESP: Version) {
   return client;
 }
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 gets the expected replies to the JSON commands in RESP%i', async (resp) => {
   const client = await connect(resp as 3);
   const { json } = client;
   const list = { path: '$.list' };
@@ -58,7 +58,7 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   await client.close();
 });
 
-test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+test.skipIf(python === null).each(['2', '3'])('redis-py runs the JSON commands in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-json.py', import.meta.url));
   const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
   expect(stderr).toBe('');
@@ -69,7 +69,7 @@ test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp)
   ]);
 });
 
-test('@upstash/redis over REST, and the keyspace events of its changes', async () => {
+test('@upstash/redis runs JSON commands over REST, and they emit keyspace events', async () => {
   const subscriber = await connect(3);
   const events: string[] = [];
   await subscriber.subscribe('__keyspace@0__:rest', (event) => events.push(event));
@@ -85,7 +85,7 @@ test('@upstash/redis over REST, and the keyspace events of its changes', async (
   await subscriber.close();
 });
 
-test.skipIf(checker === null)("Redis's own checker reads documents and filters to their end", async () => {
+test.skipIf(checker === null)('redis-check-rdb accepts a file with JSON documents and a Bloom filter', async () => {
   const client = await connect(3);
   await client.flushAll();
   await client.json.set('short', '$', new Array(50).fill('text'));

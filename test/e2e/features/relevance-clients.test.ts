@@ -26,7 +26,7 @@ beforeEach(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 runs hybrid search, highlighting and suggestions in RESP%i', async (resp) => {
   const client = createClient({ RESP: resp as 3, socket: { port: server.port, reconnectStrategy: false } });
   client.on('error', (error) => expect.soft(error).toBeUndefined());
   await client.connect();
@@ -62,13 +62,13 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   await client.close();
 });
 
-test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+test.skipIf(python === null).each(['2', '3'])('redis-py runs the relevance commands in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-relevance.py', import.meta.url));
   const { stdout, stderr } = await promisify(execFile)(python!, ['-W', 'ignore', script, String(server.port), resp]);
   expect([stdout, stderr]).toEqual(['ok\n', '']);
 });
 
-test('search-timeout ends a query, unless that has its own', async () => {
+test('search-timeout aborts a slow query, unless the query has its own TIMEOUT', async () => {
   await plain.pipeline(Array.from({ length: 2000 }, (_, i) => ['HSET', i, 't', `red ${'word '.repeat(200)}fox`]));
   await plain.must('CONFIG', 'SET', 'search-timeout', 1);
   const words = ['FT.SEARCH', 'i', 'red fox', 'SCORER', 'TFIDF', 'LIMIT', 0, 1, 'NOCONTENT'];

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 creates, queries, inspects and drops an index in RESP%i', async (resp) => {
   const client = createClient({ RESP: resp as 3, socket: { port: server.port, reconnectStrategy: false } });
   client.on('error', (error) => expect.soft(error).toBeUndefined());
   await client.connect();
@@ -61,7 +61,7 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   await client.close();
 });
 
-test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+test.skipIf(python === null).each(['2', '3'])('redis-py creates and queries an index in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-search.py', import.meta.url));
   const { stdout, stderr } = await promisify(execFile)(python!, [script, String(server.port), resp]);
   expect(stderr).toBe('');

@@ -74,7 +74,7 @@ async function evictSome(client: RespClient): Promise<void> {
   await client.must('SET', 'other', 'x');
 }
 
-test('kills, rewrites, reloads and replicas', async () => {
+test('an index matches a plain scan after kills, AOF rewrites and reloads, and on a replica', async () => {
   const options = { workers: 2, shards: 8, 'enable-debug-command': 'yes', 'repl-diskless-sync-delay': 0 };
   let server = await servers.start({ command: SKEIN, skeinOptions: { ...options, appendonly: 'yes' } });
   let client = await server.connect();
@@ -123,7 +123,7 @@ test('kills, rewrites, reloads and replicas', async () => {
   for (const one of [client, reader]) await untilShown(one, /search_used_memory_indexes:0\r/);
 });
 
-test.each(SHARDS)('with %i shards: eviction, kills and full synchronizations', async (shards) => {
+test.each(SHARDS)('with %i shards, an index stays correct after eviction, kills and full syncs', async (shards) => {
   const isJson = shards === 1;
   const options = {
     workers: Math.min(shards, 2),
@@ -163,7 +163,7 @@ test.each(SHARDS)('with %i shards: eviction, kills and full synchronizations', a
   await servers.removeAll();
 });
 
-test.each(SHARDS)('with %i shards: the snapshot and the log of a Raft group, and changes of leader', async (shards) => {
+test.each(SHARDS)('with %i shards, an index stays correct after Raft snapshots and leader changes', async (shards) => {
   const options = { workers: 1, shards };
   onTestFinished(() => group.removeAll());
   const nodes = [await group.add(options)];
@@ -246,7 +246,7 @@ test('an index outlives a SWAPDB between databases with different durability rul
   expect(await client.call('FT.SEARCH', 'alias', '@t:{x}', 'NOCONTENT')).toEqual([1, 'swapped']);
 });
 
-test('a replica keeps a temporary index, whose time begins anew at the promotion', async () => {
+test('a temporary index does not expire on a replica, and its timeout restarts at promotion', async () => {
   const seconds = 2;
   const client = await (await servers.start({ command: SKEIN, skeinOptions: { workers: 1, shards: 1 } })).connect();
   const hasIndex = async (): Promise<boolean> => String(await client.must('FT._LIST')) === 'brief';
@@ -267,7 +267,7 @@ test('a replica keeps a temporary index, whose time begins anew at the promotion
   expect(performance.now() - promotedMs).toBeGreaterThan((seconds - 0.5) * 1000);
 });
 
-test('a script that is undone leaves no trace in the index', async () => {
+test('a script that is rolled back leaves the index unchanged', async () => {
   // Plant a fault: a script that needs an additional shard finds its latch busy, so it is rolled back and restarted.
   const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
   const build = planted([

@@ -27,7 +27,7 @@ async function connect<Version extends 2 | 3>(RESP: Version) {
   return client;
 }
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 gets the expected replies to vector set commands in RESP%i', async (resp) => {
   const client = await connect(resp as 3);
   const key = `set ${resp}`;
   expect(await client.vAdd(key, [2, 0], 'east', { QUANT: 'NOQUANT', SETATTR: { n: 1 }, CAS: true, EF: 50 })).toBe(true);
@@ -48,7 +48,7 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   client.destroy();
 });
 
-test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+test.skipIf(python === null).each(['2', '3'])('redis-py runs the vector set commands in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-vector-sets.py', import.meta.url));
   const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
   expect(stderr).toBe('');
@@ -56,7 +56,7 @@ test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp)
 });
 
 // With `ownThread`, the program's thread accesses the server as an attached thread.
-test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
+test.each([false, true])('the vector set methods of db return typed results, with ownThread: %s', async (ownThread) => {
   await using embedded = await createServer({ port: false, ownThread });
   const { db } = embedded;
   expect(db.vadd('v', 'east', { values: [2, 0], noquant: true, setattr: { n: 1 } })).toBe(true);
@@ -74,13 +74,13 @@ test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
   expect([db.vismember('v', 'east'), db.vrandmember('v')]).toEqual([false, 'north']);
 });
 
-test('REST', async () => {
+test('VADD and VSIM work over REST', async () => {
   const redis = new Redis({ url: server.url, token: 'any' });
   expect(await redis.exec(['VADD', 'rest', 'VALUES', 2, 1, 0, 'a'])).toBe(1);
   expect(await redis.exec(['VSIM', 'rest', 'ELE', 'a'])).toEqual(['a']);
 });
 
-test('changes are keyspace events', async () => {
+test('changes to a vector set emit keyspace events', async () => {
   const [client, listener] = [await connect(3), await connect(3)];
   const events: string[] = [];
   await listener.subscribe('__keyspace@0__:watched', (event) => events.push(event));
@@ -92,7 +92,7 @@ test('changes are keyspace events', async () => {
   for (const one of [client, listener]) one.destroy();
 });
 
-test('a user who may only read, and a full server, can search but not add', async () => {
+test('VSIM works but VADD is rejected for a read-only user and over maxmemory', async () => {
   const [admin, reader] = [await server.process.connect(), await server.process.connect()];
   const add = ['VADD', 'shared', 'VALUES', 1, 1, 'a'];
   await admin.must(...add);

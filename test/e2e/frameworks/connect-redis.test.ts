@@ -95,7 +95,7 @@ describe('sessions', () => {
     expect(await redis.keys('sess:*')).toEqual([]);
   });
 
-  test('fifty visitors at once, each with a session of their own', async () => {
+  test('fifty concurrent visitors keep separate sessions, which the store can list and clear', async () => {
     const webs = await Promise.all([WebServer.start({ prefix: 'crowd:' }), WebServer.start({ prefix: 'crowd:' })]);
     const seen = await Promise.all(
       Array.from({ length: 50 }, async (_, i) => {

@@ -53,7 +53,7 @@ describe.each([
     await server.clock.reset();
   });
 
-  test('clear and iterator keep to their namespace, whatever its name', async () => {
+  test('clear and iterator affect only their own namespace, even if its name has special characters', async () => {
     const caches = [undefined, 'a', 'a:', 'a::b', 'a%3A', 'a*', '[a]', '\\'].map(open);
     await server.db.async.set('foreign', 'v');
     for (const [i, keyv] of caches.entries()) await keyv.set('k', i);
@@ -64,7 +64,7 @@ describe.each([
     }
   });
 
-  test('lists may be longer than a command', async () => {
+  test('setMany, getMany, iterator and clear handle more keys than fit into one command', async () => {
     const keyv = open('n');
     const keys = Array.from({ length: 2100 }, (_, i) => `k${i}`);
     await keyv.setMany(keys.map((key) => ({ key, value: key })));

@@ -115,7 +115,7 @@ describe('RedisStore', () => {
     return store;
   }
 
-  test('puts, replaces, gets and deletes', async () => {
+  test('get returns the latest value that was put, and null after delete', async () => {
     const store = await filledStore();
     const key = 'a key: {with} "signs", ü@-.|*';
     for (const version of [1, 2]) await store.put(ADA, key, { version });

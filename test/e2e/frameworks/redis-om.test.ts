@@ -140,7 +140,7 @@ describe.each(['HASH', 'JSON'] as const)('with %s', (dataStructure) => {
   });
 });
 
-test('nested paths and arrays of numbers', async () => {
+test('searches match nested JSON paths and arrays of numbers', async () => {
   const people = repositoryOf(
     new Schema('person', {
       city: { type: 'string', path: '$.address.city' },

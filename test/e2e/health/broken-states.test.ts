@@ -23,11 +23,11 @@ const tests = new DashboardTests();
 const SMALL = { workers: 1, shards: 1 };
 const DISK_MEGABYTES = 512;
 
-describeWith([CHROMIUM, PROMTOOL], 'broken states', () => {
+describeWith([CHROMIUM, PROMTOOL], 'health reporting', () => {
   afterEach(() => tests.closePages());
   afterAll(() => tests.end());
 
-  test('a cluster is red while a slot has no master', async () => {
+  test('a cluster is reported as unhealthy and raises an alert while a slot has no master', async () => {
     const options = { 'cluster-enabled': 'yes', 'cluster-port': await freePort() };
     const node = await tests.startServer({ options, skeinOptions: SMALL });
     const admin = await node.server.connect();
@@ -43,7 +43,7 @@ describeWith([CHROMIUM, PROMTOOL], 'broken states', () => {
     await page.getByText('slots: 0–16383').waitFor();
   });
 
-  test('a replica is red until it has synced, and says why it has stopped', async () => {
+  test('a replica is reported as unhealthy until it has synced, and reports why it has stopped', async () => {
     const master = await new ScriptedMaster().listen();
     const replica = await tests.startServer();
     const page = await tests.open(`${replica.address}#/topology`);
@@ -167,10 +167,10 @@ function statesOfGroup(): void {
     for (const node of group.others(nodes[2])) node.signal(signal);
   };
 
-  test('no majority', () =>
+  test('a member without a majority is reported as unhealthy and raises an alert until the majority returns', () =>
     redAndBack('raft-no-majority', 'SkeinRaftNoMajority', signalOthers('SIGSTOP'), signalOthers('SIGCONT')));
 
-  test('a removed member, until it starts again with an empty directory', () => {
+  test('a removed member is reported as unhealthy until it restarts with an empty directory', () => {
     const remove = async () => group.forget(nodes[0], String(await ask(nodes[2], 'CLUSTER', 'MYID')));
     return redAndBack('raft-removed', 'SkeinRaftRemoved', remove, async () => {
       await nodes[2].kill();
@@ -179,7 +179,7 @@ function statesOfGroup(): void {
     });
   });
 
-  test('a member that is behind, because it announces a port at which no snapshot can arrive', async () => {
+  test('a member that cannot receive a snapshot at its announced port is reported as behind', async () => {
     const wrongPort = await freePort();
     const announce = (port: number) => ask(nodes[2], 'CONFIG', 'SET', 'cluster-announce-bus-port', port);
     const leaveBehind = async () => {
@@ -196,7 +196,7 @@ function statesOfGroup(): void {
     await redAndBack('raft-behind', 'SkeinRaftBehind', leaveBehind, () => announce(0));
   });
 
-  test('full disks', () => {
+  test('a member with a full disk is reported as unhealthy and raises an alert until space is freed', () => {
     const filler = `${disk.directory}/filler`;
     const fill = async () => {
       // fallocate fails, but keeps all blocks that it has allocated.

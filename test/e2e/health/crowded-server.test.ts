@@ -52,7 +52,7 @@ test.each([false, true])('at maxclients only /healthz is served (TLS: %s)', asyn
   expect(await client.must('DBSIZE')).toBe(0);
 });
 
-test.runIf(process.platform === 'linux')('a crowd does not push out a slow probe from another address', async () => {
+test.runIf(process.platform === 'linux')('a connection flood does not evict a probe from another address', async () => {
   const { httpPort, get } = await startFull(false);
   const probe = net.connect({ port: httpPort, host: '127.0.0.1', localAddress: '127.0.0.2' });
   await once(probe, 'connect');

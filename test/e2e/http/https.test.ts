@@ -25,7 +25,7 @@ function get({ port }: HttpServer, path: string, { cert, key }: { cert?: string;
   });
 }
 
-test('serves only TLS, needs no authority, and takes new certificates', async () => {
+test('the HTTPS port rejects plain HTTP, needs no CA, and uses a new certificate after CONFIG SET', async () => {
   const server = await servers.start({ skeinOptions: { ...TLS, maxclients: 4 } });
   const client = await server.process.connect();
   expect(await get(server, '/readyz')).toBe('server ok\n');
@@ -38,7 +38,7 @@ test('serves only TLS, needs no authority, and takes new certificates', async ()
     await waitUntil('an answer', async () => (await get(server, '/get/a').catch(String)) === 'rsa {"result":"1"}');
 });
 
-test('http-tls-auth-clients admits only the certificates of the authority', async () => {
+test('http-tls-auth-clients admits only clients with a certificate from the configured CA', async () => {
   const authority = { 'http-tls-auth-clients': 'yes', 'tls-ca-cert-file': FILES.authority.cert };
   const server = await servers.start({ skeinOptions: { ...TLS, ...authority, 'tls-auth-clients': 'no' } });
   expect(await get(server, '/healthz', CLIENT)).toBe('server ok\n');

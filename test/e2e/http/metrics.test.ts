@@ -114,7 +114,7 @@ describe('metrics', () => {
   });
 });
 
-test('metrics show the time that commands lose behind a slow script, and that of syncs', async () => {
+test('metrics show the latch wait time caused by a slow script, and the fsync time', async () => {
   const skeinOptions = { workers: 2, shards: 1, 'connection-routing': 'even' };
   const server = await servers.start({ options: { appendonly: 'yes', appendfsync: 'always' }, skeinOptions });
   const [slow, other] = [await server.process.connect(), await server.process.connect()];

@@ -16,7 +16,7 @@ describe('a command', () => {
     ['in the path', '/set/a/hello%2Fworld', undefined, 'OK', 'hello/world'],
     ['with the value in the body', '/set/a?EX=100&NX', Buffer.from('the body'), 'OK', 'the body'],
     ['in the body', '/', ['SET', 'a', 17, 'EX', 100], 'OK', '17'],
-  ])('%s', async (_, path, body, result, value) => {
+  ])('runs when it is given %s', async (_, path, body, result, value) => {
     await server.run(['DEL', 'a']);
     expect(await server.ask(path, { body })).toMatchObject({ status: 200, json: { result } });
     expect((await server.ask('/get/a')).json).toEqual({ result: value });

@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test('values, errors and data types', async () => {
+test('strings, hashes and sorted sets round-trip, and error replies and a wrong token reject', async () => {
   expect(await redis.set('object', { a: [1, 'two'] }, { ex: 100 })).toBe('OK');
   expect(await redis.get('object')).toEqual({ a: [1, 'two'] });
   expect(await redis.mget('object', 'missing')).toEqual([{ a: [1, 'two'] }, null]);
@@ -27,14 +27,14 @@ test('values, errors and data types', async () => {
   await expect(stranger.get('object')).rejects.toThrow('WRONGPASS');
 });
 
-test('pipelines and transactions', async () => {
+test('a pipeline rejects if one of its commands fails, and a transaction returns all replies', async () => {
   const pipeline = redis.pipeline().set('n', 1).incr('n').lpush('n', 'x');
   await expect(pipeline.exec()).rejects.toThrow('WRONGTYPE');
   const results = await redis.multi().set('n', 5).incr('n').get('n').exec();
   expect(results).toEqual(['OK', 6, 6]);
 });
 
-test('base64 responses, and scripts', async () => {
+test('values and script results are decoded correctly with base64 response encoding', async () => {
   const encoded = new Redis({ url: server.url, token: 'default:secret', responseEncoding: 'base64' });
   expect(await encoded.set('text', 'é✓')).toBe('OK');
   expect(await encoded.get('text')).toBe('é✓');
@@ -42,7 +42,7 @@ test('base64 responses, and scripts', async () => {
   expect(await encoded.createScript<string[]>('return {KEYS[1], ARGV[1]}').exec(['k'], ['v'])).toEqual(['k', 'v']);
 });
 
-test('search and aggregation, with a cursor that later requests read', async () => {
+test('FT.SEARCH and FT.AGGREGATE work over REST, and later requests can read the cursor', async () => {
   const run = (line: string, ...more: string[]) => redis.exec<unknown[]>(line.split(' ').concat(more) as [string]);
   const schema = '$.name AS name TEXT $.city AS city TAG $.price AS price NUMERIC';
   const vector = '$.look AS look VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2';
@@ -105,7 +105,7 @@ test.each([
   ['fixedWindow', Ratelimit.fixedWindow(3, '1 h')],
   ['slidingWindow', Ratelimit.slidingWindow(3, '1 h')],
   ['tokenBucket', Ratelimit.tokenBucket(3, '1 h', 3)],
-])('@upstash/ratelimit: %s', async (name, limiter) => {
+])('@upstash/ratelimit enforces and resets a limit with %s', async (name, limiter) => {
   const limit = new Ratelimit({ redis, limiter, prefix: name, ephemeralCache: false });
   const allowed: boolean[] = [];
   for (let i = 0; i < 5; i++) allowed.push((await limit.limit('user')).success);

@@ -200,7 +200,7 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
   });
 }
 
-test(`${MEGABYTES} MB survive the life cycle (LIFE_CYCLE_SEED=${SEED})`, { timeout: 5 * STAGE_MS }, async () => {
+test(`${MEGABYTES} MB survive restarts and copies (LIFE_CYCLE_SEED=${SEED})`, { timeout: 5 * STAGE_MS }, async () => {
   onTestFailed(printLogs);
   let server = await writeAndRewrite();
   server = await killAndRestart(server);

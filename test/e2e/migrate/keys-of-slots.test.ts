@@ -101,7 +101,7 @@ test('a key that expires in transit gets no ASK before its copy has arrived', as
   expect(await moved).toBe('OK');
 });
 
-test.each([0, 1])('a key and its history move together (%i)', async (named) => {
+test.each([0, 1])('MIGRATE of either a key or its history moves both (%i)', async (named) => {
   const slot = ++lastSlot;
   const key = `${tagOfSlot(slot)}kept`;
   for (const value of [1, 2, 3]) await source.must('SET', key, value);

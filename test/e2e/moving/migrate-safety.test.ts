@@ -73,7 +73,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await atRedis.must('DBSIZE')).toBe(2);
   });
 
-  test('follows with a password and without unknown types, asks a terminal, and takes its settings back', async () => {
+  test("replicates with a password, skips unknown types, prompts, and restores the target's settings", async () => {
     await atRedis.must('ARSET', 'an array', 0, 'x');
     const args = ['migrate', '--from', asUser('mover'), ...WITHOUT_USERS];
     const terminal = new TerminalProgram(
@@ -95,7 +95,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     ]);
   });
 
-  test('does not hand over a replica that differs, and lets the source go on', async () => {
+  test('refuses the handover if the replica differs, and leaves the source writable', async () => {
     await atRedis.must('HSETEX', 'h', 'PXAT', 4e12, 'FIELDS', 1, 'f', 'v');
     expect((await moveIn(urlOf(redis))).text).toContain('All are equal');
     await atOwn.must('CONFIG', 'SET', 'replica-read-only', 'no');
@@ -111,7 +111,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await atOwn.must('INFO', 'replication')).toContain('role:slave');
   });
 
-  test('without PSYNC, CONFIG and CLIENT PAUSE it scans, and notices a writer that was not stopped', async () => {
+  test('falls back to SCAN without PSYNC, CONFIG and CLIENT PAUSE, and detects writes in the handover', async () => {
     await atRedis.must('EVAL', "for i = 1, 200 do redis.call('SET', i, i) end", 0);
     expect((await moveIn(asUser('cloud'), '--check')).text).toMatch(
       /scan, because the source forbids PSYNC[\s\S]*Add --no-pause/,
@@ -158,7 +158,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await atOwn.must('INCR', 'goes on')).toBe(1);
   });
 
-  test('does not make a master of a replica that would evict at once', async () => {
+  test('does not promote a target whose data exceeds its maxmemory and would be evicted', async () => {
     const small = await servers.start({
       command: REDIS_7.command,
       options: { maxmemory: '3mb', 'maxmemory-policy': 'allkeys-random' },

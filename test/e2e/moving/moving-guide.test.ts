@@ -90,7 +90,7 @@ describeWith(PEER_PROGRAMS, 'docs/guide/moving.md', () => {
     expect(BLOCKS.map(([heading]) => heading)).toEqual(SECTIONS);
   });
 
-  test('in and back, between running servers', async () => {
+  test('its commands move the data from a running Redis to Skein and back', async () => {
     const [redis, own] = await Promise.all([
       servers.start({ command: REDIS_8.command }),
       servers.start({ command: SKEIN, options: { workers: 1 } }),
@@ -110,7 +110,7 @@ describeWith(PEER_PROGRAMS, 'docs/guide/moving.md', () => {
     expect(await ask(redis, 'INCR', 'written in Skein')).toBe(2);
   });
 
-  test('after Skein has taken over a directory, no peer starts there, and each loads its export', async () => {
+  test('Redis and Valkey refuse a directory that Skein has taken over, but load its export', async () => {
     const redis = await servers.start({
       command: REDIS_7.command,
       options: { appendonly: 'yes', appendfsync: 'always' },

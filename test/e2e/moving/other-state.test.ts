@@ -68,7 +68,7 @@ test('a Raft group gets indexes, aliases and functions, also those that change d
   expect(await must(target, 'FCALL f 0')).toBe(7);
 });
 
-test('suggestions move, and a setting that changes the answers of search is named', async () => {
+test('suggestions are migrated, and a search setting that differs at the target is reported', async () => {
   const [source, target] = await Promise.all([startSkein(), startSkein()]);
   await must(source, 'FT.SUGADD cities Oslo 1 PAYLOAD north');
   await must(source, 'FT.CONFIG SET DEFAULT_DIALECT 2');
@@ -122,7 +122,7 @@ test('the export of a Raft member names its indexes and users, and the check cou
 });
 
 describeWith([REDIS_7.command.program], 'with Redis as the target', () => {
-  test('indexes and users are obstacles, also an index that is created during the copy', async () => {
+  test('indexes and users that the target lacks block the handover, even if created during the copy', async () => {
     const [source, target] = await Promise.all([startSkein(), servers.start({ command: REDIS_7.command })]);
     await must(source, 'SET a 1');
     const port = await withLateCommands(source, ['FT.CREATE shoes SCHEMA t TEXT']);

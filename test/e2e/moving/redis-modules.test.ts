@@ -122,7 +122,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
     await waitUntil('the index', async () => String(await atReplica.must('FT._LIST')) === 'shoes');
   });
 
-  test('a target with replicas is not handed a value that they would lack', async () => {
+  test('the handover is refused if the replicas of the target would lack a vector set', async () => {
     const options = { workers: 1, replicaof: ['127.0.0.1', own.port] };
     const replica = await servers.start({ command: SKEIN, options });
     onTestFinished(async () => void (await replica.kill()));
@@ -135,7 +135,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
     expect(await handOver(port)).toEqual({ code: 1, text: expect.stringContaining('Use --method scan') });
   });
 
-  test('an index that Skein cannot create, and aliases that nobody has named, are obstacles', async () => {
+  test('an unsupported index, or a missing --aliases option, blocks the handover', async () => {
     const port = await withIndexes(redis, { shoes: SHOES, areas: AREAS });
     expect(await handOver(port)).toEqual({
       code: 1,

@@ -86,7 +86,7 @@ async function startGroup(): Promise<{ leader: ServerProcess; followerUrl: strin
 
 describeWith(PEER_PROGRAMS, 'skein migrate', () => {
   test.each(IS_LONG ? PEERS : [REDIS_7, VALKEY])(
-    'by replication from $name and back',
+    'moves all data by replication from $name and back',
     async ({ command, hasFieldExpiry }) => {
       const [peer, own] = await Promise.all([
         servers.start({ command }),
@@ -100,7 +100,7 @@ describeWith(PEER_PROGRAMS, 'skein migrate', () => {
   );
 
   test.each(IS_LONG ? PEERS : [REDIS_8])(
-    'by SCAN from $name into a Raft group',
+    'moves all data by SCAN from $name into a Raft group',
     async ({ command, hasFieldExpiry }) => {
       const [peer, { leader, followerUrl }] = await Promise.all([servers.start({ command }), startGroup()]);
       await fillForMove(peer, KEYS, hasFieldExpiry);
@@ -114,7 +114,7 @@ describeWith(PEER_PROGRAMS, 'skein migrate', () => {
     },
   );
 
-  test.each(IS_LONG ? PEERS : [VALKEY])('by SCAN out of a Raft group to $name', async ({ command, hasFieldExpiry }) => {
+  test.each(IS_LONG ? PEERS : [VALKEY])('moves a Raft group by SCAN to $name', async ({ command, hasFieldExpiry }) => {
     const [peer, { leader, followerUrl }] = await Promise.all([servers.start({ command }), startGroup()]);
     await fillForMove(leader, KEYS, hasFieldExpiry);
     // Put the target in the state in which an earlier migration leaves its source: with old data and paused writes.

@@ -105,7 +105,7 @@ describeWith([REDIS_8.command.program], 'a move from a server of an unknown RDB 
     for (const key of ['s', 'empty']) expect(await described(atOwn, key)).toBe(await described(atRedis, key));
   });
 
-  test('--check names what the commands cannot read or would lose, and a strict target', async () => {
+  test('--check reports unreadable values, lossy copies, and rdb-version-check strict at the target', async () => {
     await atSource('VADD vectors VALUES 1 1 a', 'SADD timed a', 'XADD produced IDMP p i * f v');
     await atOwn.must('CONFIG', 'SET', 'rdb-version-check', 'strict');
     const { code, text } = await migrate((body) => (body[0] === 20 ? joined('22 00') : UNKNOWN_FORM), '--check');
@@ -118,7 +118,7 @@ describeWith([REDIS_8.command.program], 'a move from a server of an unknown RDB 
     expect(text).toContain('Set rdb-version-check relaxed at the target');
   });
 
-  test('goes on with the method scan if only the snapshot is unreadable, unless the method was chosen', async () => {
+  test('falls back to the scan method if only the snapshot is unreadable, unless --method was given', async () => {
     await atSource('SET a 1');
     const refused = await migrate((body) => body, '--method', 'replica', '--hand-over');
     expect(refused).toEqual({ code: 1, text: expect.stringContaining('the opcode 240 is not known') });

@@ -70,7 +70,7 @@ function blockSnapshots(node: ServerProcess): () => void {
   };
 }
 
-test('followers discard their data, let the group commit, and are repaired by a snapshot', async () => {
+test('followers that cannot apply an entry discard their data, keep acknowledging, and get a snapshot', async () => {
   const { nodes, httpPort } = await startGroup({});
   const [leader, follower, other] = nodes;
   const readiness = async () => (await fetch(`http://127.0.0.1:${httpPort}/readyz`)).status;
@@ -102,7 +102,7 @@ test('followers discard their data, let the group commit, and are repaired by a 
   expect(await raftInfo(former)).toMatchObject({ raft_repairs: '0', raft_repair_reason: '' });
 });
 
-test('with two regions only one is discarded, and a leader that shuts down repairs it first', async () => {
+test('a bad entry discards only its own region, and the leader repairs it before shutting down', async () => {
   const [leader, ...followers] = (await startGroup({ 'raft-regions': 2 })).nodes;
   await group.until('the split', async () =>
     /role=leader,state=leading/.test((await raftInfo(leader))['raft_region1']),

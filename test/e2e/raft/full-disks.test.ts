@@ -61,7 +61,7 @@ function untilReply(node: ServerProcess, wanted: RegExp, ...command: Command): P
 const randomText = (bytes: number) => randomBytes((bytes / 4) * 3).toString('base64');
 
 describe.skipIf(!canMount())('full disks', () => {
-  test('a group reads, deletes, compacts, restarts and elects, and takes data again when keys are deleted', async () => {
+  test('a group still reads, deletes, compacts, restarts and elects, and accepts writes after DEL', async () => {
     const first = await addMember();
     const [second, third] = await Promise.all([addMember(), addMember()]);
     await group.untilVoters(3);
@@ -111,7 +111,7 @@ describe.skipIf(!canMount())('full disks', () => {
     await untilReply(node, /^3$/, 'EXISTS', 'kept', 'one-full', 'refused', 'a', 'b', ...keys);
   }, 180_000);
 
-  test('a write that is larger than the reserve does not keep the only member from deleting', async () => {
+  test('a single member can still delete after a write that is larger than the disk reserve', async () => {
     const node = await addMember();
     await untilReply(node, /^OK/, 'SET', 'kept', 'value');
     await untilReply(node, /^UNKNOWN/, 'SET', 'huge', Buffer.alloc(DISK_MB * MB, 'x'));

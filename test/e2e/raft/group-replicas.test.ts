@@ -36,7 +36,7 @@ async function follow(replica: RespClient, { port }: ServerProcess): Promise<voi
 }
 
 describeWith(['redis-cli', 'redis-server'], 'redis-cli --rdb', () => {
-  test('gets all data from the leader and from a follower, and leaves no stream behind', async () => {
+  test('gets all data from the leader and from a follower, and leaves no replication backlog active', async () => {
     const { atLeader, nodes } = await connect();
     await atLeader.must('MSET', 'a', 1, 'b', 2, 'large', 'x'.repeat(8 << 20));
     const directory = `${nodes[0].directory}/backup`;
@@ -60,7 +60,7 @@ describeWith(['redis-cli', 'redis-server'], 'redis-cli --rdb', () => {
   });
 });
 
-test('a replica follows through any member, counts for WAIT, and begins anew with the next leader', async () => {
+test('a replica syncs through any member, counts for WAIT, and does a full sync with a new leader', async () => {
   const { atLeader, atFollower, nodes } = await connect();
   const options = { 'enable-debug-command': 'yes', workers: 1 };
   const far = await servers.start({ command: SKEIN, options });
@@ -103,7 +103,7 @@ for (const [name, dialect] of [
 ] as const) {
   const command = referenceServer(name);
   describeWith([command?.program ?? name], name, () => {
-    test('follows through a follower, in its own dialect', async () => {
+    test('replicates through a follower, and gets hash field expiry in its own dialect', async () => {
       const { atLeader, nodes } = await connect();
       const far = await servers.start({ command: command! });
       const replica = await group.connect(far);
@@ -120,7 +120,7 @@ for (const [name, dialect] of [
   });
 }
 
-test('a follower passes on no client that lacks the right, and passes back the refusal of the leader', async () => {
+test("a follower rejects SYNC and FEED without permission, and relays the leader's refusal of a replica", async () => {
   const { atLeader, atFollower, nodes } = await connect();
   for (const node of nodes)
     await ask(node, 'ACL', 'SETUSER', 'plain', 'on', '>secret', '~*', '+@all', '-sync', '-feed');
@@ -133,7 +133,7 @@ test('a follower passes on no client that lacks the right, and passes back the r
   await atLeader.must('CONFIG', 'SET', 'repl-dialect', 'auto');
 });
 
-test('a follower passes on no write of a replica', async () => {
+test('a follower disconnects a replica that sends a write, and does not relay the write', async () => {
   const { atLeader, nodes } = await connect();
   const replica = new FakeReplica(nodes[1].port);
   await replica.takeSnapshot();
@@ -143,7 +143,7 @@ test('a follower passes on no write of a replica', async () => {
   await untilShown(atLeader, /connected_slaves:2/);
 });
 
-test('the feed can be read at any member, and its positions end with their leader', async () => {
+test('the feed can be read at any member, and a leader change invalidates its positions', async () => {
   const { atLeader, atFollower, nodes } = await connect();
   expect(await atFollower.call('FEED', 'INFO')).toEqual(errorLike(/^FEEDOFF .* on all members/));
   await group.configure('feed-backlog-size', '1mb');
@@ -163,7 +163,7 @@ test('the feed can be read at any member, and its positions end with their leade
   expect(linesOf(await readFeed(atFollower, position))).toEqual([['SET fed 2']]);
 });
 
-test('a split disconnects the replicas, and a group with several regions refuses', async () => {
+test('a region split disconnects replicas, and a group with several regions rejects PSYNC and FEED', async () => {
   const { atLeader, atFollower, nodes } = await connect();
   const replica = new FakeReplica(nodes[1].port);
   await replica.takeSnapshot();

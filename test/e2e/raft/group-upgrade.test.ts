@@ -54,7 +54,7 @@ async function expectOnlyOlderWrites(leader: ServerProcess): Promise<void> {
   client.close();
 }
 
-test('the version rises when the last member is upgraded, and then keeps the earlier program out', async () => {
+test('the group version rises when the last member is upgraded, and older releases are then rejected', async () => {
   const first = await group.add(OPTIONS, EARLIER);
   const second = await group.add({ ...OPTIONS, 'raft-election-timeout': 2000 });
   await group.untilVoters(2);
@@ -90,7 +90,7 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 6');
 });
 
-test('with a member of version 3 only what came later must wait', async () => {
+test('with a member of version 3, only commands that need a later group version get TRYAGAIN', async () => {
   const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 6', replacement: 'OWN_VERSION = 3' };
   const first = await group.add(OPTIONS, planted([plant]));
   const second = await group.add(OPTIONS);

@@ -31,7 +31,7 @@ async function restartWith(node: ServerProcess, options: Options): Promise<Serve
   });
 }
 
-test('a change at any member counts at all when it is answered, and closes what it revokes', async () => {
+test('an ACL change at any member applies to all before its reply, and disconnects revoked clients', async () => {
   const [leader, one, other] = await group.roles();
   expect(await ask(one, 'ACL', 'SETUSER', 'ann', 'on', '>plain-word', '~*', '&news', '+@all')).toBe('OK');
   const clients = await Promise.all([one, leader, other, other].map((node) => group.connect(node)));
@@ -49,7 +49,7 @@ test('a change at any member counts at all when it is answered, and closes what 
   expect([Buffer.concat(logs).includes('"ann"'), Buffer.concat(logs).includes('plain-word')]).toEqual([true, false]);
 });
 
-test('changes at the same time all count, and bad ones change nothing', async () => {
+test('concurrent ACL changes at different members all apply, and invalid ones change nothing', async () => {
   const replies = await Promise.all(group.running.map((node, i) => ask(node, 'ACL', 'SETUSER', 'bob', `~${i}é`)));
   expect(replies).toEqual(['OK', 'OK', 'OK']);
   const client = await group.connect(group.running[1]);
@@ -105,7 +105,7 @@ test('CONFIG SET changes the election timeout of a member', async () => {
   expect(await ask(follower, 'SET', 'a', 3)).toBe('OK');
 });
 
-test('the password comes from CONFIG SET, a restart or ACL LOAD, and a new member has it from its start', async () => {
+test('a password set by CONFIG SET, a restart or ACL LOAD applies to all members, including new ones', async () => {
   const [leader, follower, other] = await group.roles();
   expect(await ask(follower, 'CONFIG', 'SET', 'requirepass', 'one', 'hz', 11)).toBe('OK');
   for (const node of group.running) expect(await ask(node, 'PING')).toEqual(errorLike(/^NOAUTH/));
@@ -126,7 +126,7 @@ test('the password comes from CONFIG SET, a restart or ACL LOAD, and a new membe
   for (const node of group.running) expect(await askAs(node, ['three'], 'ACL', 'USERS')).toEqual(['dan', 'default']);
 });
 
-test('CONFIG REWRITE keeps an election timeout that is the default, but not that of the founding', async () => {
+test('CONFIG REWRITE writes raft-election-timeout at its default if the group began with another value', async () => {
   const node = group.running.find(({ directory }) => existsSync(`${directory}/server.conf`))!;
   expect(await askAs(node, ['three'], 'CONFIG', 'SET', 'raft-election-timeout', 600)).toBe('OK');
   expect(await askAs(node, ['three'], 'CONFIG', 'REWRITE')).toBe('OK');

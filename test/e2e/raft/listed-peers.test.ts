@@ -73,7 +73,7 @@ test('peers found one group, replace a wiped first member, and announce the addr
   for (const node of nodes) await group.until('the lock', async () => (await ask(node, 'GET', 'lock')) === 'a');
 }, 180_000);
 
-test('a member that returns outside the list leads only at an address that the others can use', async () => {
+test('a member that restarts at an address not in raft-peers leads only if the others can reach it', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const raftPorts = [await freePort(), await freePort(), await freePort()];
   // The test connects to each member at 127.0.0.1, so the peer list uses other loopback addresses.

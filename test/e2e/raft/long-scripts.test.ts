@@ -13,7 +13,7 @@ local began = os.clock()
 while os.clock() - began < 7 do end
 return redis.call('INCR', KEYS[1])`;
 
-test('a writing script of seven seconds is committed, and costs no election', async () => {
+test('a writing script that runs for seven seconds is committed, and triggers no election', async () => {
   await group.start(2, { 'raft-election-timeout': 4000 });
   const leader = await group.leader();
   const { raft_term } = await raftInfo(leader);

@@ -35,7 +35,7 @@ async function refusal(options: Options, start: Partial<StartOptions> = {}): Pro
 }
 
 test.each<Options>([{ 'cluster-enabled': 'yes' }, { replicaof: ['127.0.0.1', 1] }, { 'cluster-ports': 'yes' }])(
-  'raft excludes %o',
+  'startup fails if raft is combined with %o',
   async (options) => {
     expect(await refusal({ raft: 'yes', ...options })).toContain(`raft and ${Object.keys(options)} exclude each other`);
   },

@@ -131,7 +131,7 @@ describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () 
     expect(report).toMatch(VIOLATION);
   });
 
-  test("a group repairs an operator's fault by itself", async () => {
+  test('a group recovers without intervention after the disk of its first member is wiped', async () => {
     expect(reportOf(await runOperatorPlan(operatorPlanOf(SEED, 1, ['wiped first disk'])))).toBe('');
   });
 

@@ -42,7 +42,7 @@ test('FLUSHSLOT runs at the leader of its slot, whichever member gets it', async
   }
 });
 
-test('only the leader removes an expired field that a read meets', async () => {
+test('only the leader deletes an expired hash field when a read accesses it', async () => {
   for (const node of group.nodes) await ask(node, 'DEBUG', 'SET-ACTIVE-EXPIRE', 0);
   const removed = async () => {
     const infos = await Promise.all(group.nodes.map((node) => ask(node, 'INFO', 'stats')));

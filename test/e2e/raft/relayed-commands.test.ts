@@ -299,7 +299,7 @@ test('a follower checks ACLs for SORT patterns, and again at EXEC, as a single s
   expect(await ask(follower, 'ACL', 'LOG', 1)).toEqual([expect.arrayContaining(['multi', 'bob'])]);
 });
 
-test("the follower's rights per database hold in transactions and scripts that the leader runs", async () => {
+test("the follower's per-database ACLs apply to transactions and scripts that the leader runs", async () => {
   await ask(leader, 'ACL', 'SETUSER', 'dan', 'on', '>secret', '~*', '+@all');
   await ask(follower, 'ACL', 'SETUSER', 'dan', 'on', '>secret', '~*', '+@all', 'db=1,2');
   const denied = errorLike(/No permissions to access database/);

@@ -155,7 +155,7 @@ test('an isolated follower enforces the staleness limit, and other commands wait
   expect(await waiting).toBe(4);
 });
 
-test('a token keeps a follower that missed the write from serving the read', async () => {
+test('CLIENT CONSISTENCY AFTER prevents a stale read on a follower that missed the write', async () => {
   await ask(leader, 'SET', 'a', 'old');
   await group.untilApplied();
   await follower.kill();

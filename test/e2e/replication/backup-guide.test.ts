@@ -144,7 +144,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(BLOCKS.map(([heading]) => heading)).toEqual(SECTIONS);
   });
 
-  test.each([SECTIONS[0], SECTIONS[1]])('%s under load, and restore into an empty directory', async (section) => {
+  test.each([SECTIONS[0], SECTIONS[1]])('%s: a backup under load can be restored', async (section) => {
     const server = await filledServer();
     const writer = new Writer(await server.connect());
     const before = await writer.progress();
@@ -163,7 +163,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(await transactionsIn(await startIn(DIR))).toBe(found);
   });
 
-  test('restore over a damaged data set; a damaged backup changes nothing', async () => {
+  test('a backup replaces a damaged data set, and a damaged backup is rejected without changes', async () => {
     const server = await filledServer();
     const DIR = server.directory;
     const before = await new Writer(await server.connect()).progress();
@@ -188,7 +188,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(fileBytes(lastIncrement(join(DIR, aside), 1))).toBeGreaterThan(0);
   });
 
-  test('a replica in another region', async () => {
+  test('a remote replica resyncs partially, and keeps the writes that WAIT confirmed when promoted', async () => {
     const master = await filledServer();
     const far = await servers.start({ command: SKEIN, options: { appendonly: 'yes', workers: 2 } });
     const link = new DistantLink();

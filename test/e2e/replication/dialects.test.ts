@@ -99,7 +99,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     expect(await infoField(second.client, 'sync_full')).toBe('0');
   });
 
-  test('a replica that cannot read the stream is refused; redis-7 serves both, and counts what they lack', async () => {
+  test('a replica that cannot read the dialect is refused; redis-7 serves all, and omissions are counted', async () => {
     await runLines(skein, TIMED_HASH);
     await follow(skein, redis);
     await valkey.client.must('REPLICAOF', '127.0.0.1', skein.server.port);
@@ -141,7 +141,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     expect(await infoField(skein.client, 'dialect_omissions')).toBe('2');
   });
 
-  test('Redis gets no id of a producer whose entry is gone, which it would reject', async () => {
+  test('the IDMP id of a deleted stream entry is not sent to Redis, which would reject it', async () => {
     await follow(skein, redis);
     const add = (id: string, ...trim: string[]) =>
       skein.client.must('XADD', 's', ...trim, 'IDMP', 'p', id, '*', 'f', 1);

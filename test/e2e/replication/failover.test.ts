@@ -32,7 +32,7 @@ describeWith(['redis-server'], 'FAILOVER', () => {
     ['Skein', 'Skein', SKEIN, SKEIN],
     ['Skein', 'Redis', SKEIN, STOCK],
     ['Redis', 'Skein', STOCK, SKEIN],
-  ])('from %s to %s and back, while clients write', async (_from, _to, first, second) => {
+  ])('from %s to %s and back loses no acknowledged write', async (_from, _to, first, second) => {
     const master = await start(first);
     const replica = await start(second, { replicaof: ['127.0.0.1', String(master.port)] });
     const [a, b] = [await master.connect(), await replica.connect()];

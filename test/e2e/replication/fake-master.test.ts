@@ -115,7 +115,7 @@ test("readers see a prefix of the master's history across shards", async () => {
   expect(await readers[0].call('MGET', 'a', 'k6')).toEqual(['2000', '6000']);
 });
 
-test('the master is a client: CLIENT LIST, MONITOR, blocked readers, CLIENT PAUSE and CLIENT KILL', async () => {
+test('the master link appears in CLIENT LIST and MONITOR, wakes readers, and obeys PAUSE and KILL', async () => {
   const { link, client, replica } = await group.start();
   const [monitor, blocked] = [await replica.connect(), await replica.connect()];
   const entries = blocked.call('XREAD', 'BLOCK', 0, 'STREAMS', 's', '$');

@@ -88,8 +88,8 @@ function testPairs<L extends Link>(open: () => Promise<L>, faults: readonly Faul
   describeWith(['redis-server'], 'Skein and Redis', () => testFaults(open, STOCK, choose(MIXED)));
 }
 
-describe('kills', () => testPairs(HoldingRelay.open, KILL_FAULTS));
-describe.skipIf(!canMakeNamespaces())('links (need root, ip and nft)', () =>
+describe('replication recovers from kills', () => testPairs(HoldingRelay.open, KILL_FAULTS));
+describe.skipIf(!canMakeNamespaces())('replication recovers from link faults (needs root, ip and nft)', () =>
   testPairs(NamespaceLink.open, LINK_FAULTS),
 );
 

@@ -114,7 +114,7 @@ test('an index with an option that Skein lacks is kept, and its queries say why 
   ]);
 });
 
-test('suggestions arrive under both names and outlast a restart, but synonyms stop the replica', async () => {
+test('FT.SUGADD and _FT.SUGADD replicate and survive a reload, but _FT.SYNUPDATE stops the replica', async () => {
   replicas.master.version = '8.0.0';
   const { link, client } = await replicas.start({ appendonly: 'yes' });
   await link.apply(
@@ -126,7 +126,7 @@ test('suggestions arrive under both names and outlast a restart, but synonyms st
   await waitUntil('the error', async () => /SYNUPDATE/.test((await infoField(client, 'master_apply_error')) ?? ''));
 });
 
-test('a promoted replica passes on the last records of Redis with their meaning', async () => {
+test('records that a promoted replica got from Redis have the same effect after a partial resync', async () => {
   replicas.master.version = '8.8.0';
   const [ahead, behind] = [await replicas.start(), await replicas.start()];
   await ahead.link.apply(...JSON_RECORDS);

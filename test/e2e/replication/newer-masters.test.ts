@@ -95,7 +95,7 @@ test.runIf(referenceServer('redis-8.8'))('WAIT, WAITAOF and FAILOVER do not rely
   expect([await infoField(master, 'role'), await infoField(replica, 'role')]).toEqual(['master', 'slave']);
 });
 
-test.runIf(referenceServer('valkey-9.1'))('a library that Valkey compiles only up to a zero byte works', async () => {
+test.runIf(referenceServer('valkey-9.1'))('a function library with a NUL byte replicates from Valkey', async () => {
   const [master, replica] = await startPair('valkey-9.1');
   const code =
     "#!lua name=cut\nredis.register_function{function_name='f', callback=function() return 7 end, flags={'no-writes'}}\0x";

@@ -43,7 +43,7 @@ test('RESTORE judges a payload of a newer version by its content, unless rdb-ver
   await client.must('CONFIG', 'SET', 'rdb-version-check', 'relaxed');
 });
 
-test.each(['disabled', 'swapdb'])('rdb-version-check decides a full sync (repl-diskless-load %s)', async (load) => {
+test.each(['disabled', 'swapdb'])('a newer RDB version syncs only with rdb-version-check relaxed: %s', async (load) => {
   await client.must('CONFIG', 'SET', 'rdb-version-check', 'strict', 'repl-diskless-load', load);
   await client.must('REPLICAOF', ...master.address);
   (await master.next()).sendSnapshot(SNAPSHOT);

@@ -234,14 +234,14 @@ for (const peer of PEERS) {
     });
 
     for (const [way, move] of Object.entries(WAYS)) {
-      test(`${way}, to Skein`, () => move(other, skein, peer));
-      test(`${way}, from Skein`, async () => {
+      test(`${way} to Skein preserves the data`, () => move(other, skein, peer));
+      test(`${way} from Skein preserves the data, with no dialect omissions`, async () => {
         await move(skein, other, peer);
         expect(await infoField(skein.client, 'dialect_omissions')).toBe('0');
       });
     }
 
-    test('reshard, to Skein and from Skein', async () => {
+    test('resharding to Skein and from Skein preserves the data', async () => {
       const nodes = new ServerGroup();
       onTestFinished(() => nodes.removeAll());
       const cluster = new TestCluster(nodes, { options: { hz: 100, 'cluster-allow-replica-migration': 'no' } });

@@ -20,7 +20,7 @@ describeWith(['redis-server'], 'Sentinel', () => {
   test.each([
     ['Skein', 'Skein and Redis', SKEIN, [SKEIN, STOCK]],
     ['Redis', 'two Skeins', STOCK, [SKEIN, SKEIN]],
-  ] as const)('a master (%s) dies, and one of %s takes over', async (_master, _replicas, command, others) => {
+  ] as const)('replaces a dead master (%s) with one of %s', async (_master, _replicas, command, others) => {
     const master = await start(command);
     const replicaof = ['127.0.0.1', String(master.port)];
     const replicas: ServerProcess[] = [];

@@ -226,7 +226,7 @@ describe('a cursor', () => {
   });
 });
 
-test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
+test.each([2, 3] as const)('node-redis 6 runs FT.AGGREGATE with a cursor in RESP%i', async (resp) => {
   const redis = createClient({ RESP: resp as 3, socket: { port: server.port, reconnectStrategy: false } });
   redis.on('error', (error) => expect.soft(error).toBeUndefined());
   await redis.connect();

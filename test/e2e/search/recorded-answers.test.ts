@@ -23,7 +23,7 @@ describe.runIf(ANSWERS.isThere)(`recorded answers${ANSWERS.note}`, () => {
     ],
     ['text-search', { agrees: 29_988, 'only Redis gives an error': 12 }],
   ])(
-    '%s',
+    'the replies to the %s queries match, apart from the known differences',
     async (file, expected) => {
       const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 1, shards: 2 } });
       const client = await server.connect();

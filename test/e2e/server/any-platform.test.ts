@@ -22,7 +22,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('two workers count in an empty appendonlydir, through a rewrite and a kill', async () => {
+test('increments from two workers survive a rewrite and a kill, starting from an empty appendonlydir', async () => {
   mkdirSync(join(directory, 'appendonlydir'));
   const options = { appendonly: 'yes', appendfsync: 'always' };
   const skeinOptions = { workers: 2, shards: 2, 'connection-routing': 'even' };
@@ -40,7 +40,7 @@ test('two workers count in an empty appendonlydir, through a rewrite and a kill'
   expect(await again.stop()).toEqual({ code: 0, signal: null });
 });
 
-test('the library saves while the snapshot is read, and loads a successor that a crash has left', async () => {
+test('the library saves while dump.rdb is open for reading, and loads a dump.rdb.next left by a crash', async () => {
   // Use the library in a separate process, so that an emulator can run it.
   const program = `
     const fs = require('node:fs'), [library, dir] = process.argv.slice(1), path = dir + '/dump.rdb';

@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { cachedBuild } from '../../../build/cached-build.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-test('a source that changes during the build and changes back does not stay in it', async () => {
+test('a build is repeated if a source changes during it, even if the change is reverted', async () => {
   const sources = mkdtempSync(join(tmpdir(), 'skein-sources-'));
   onTestFinished(() => rmSync(sources, { recursive: true }));
   const source = join(sources, 'source');

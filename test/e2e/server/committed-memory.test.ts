@@ -87,7 +87,7 @@ test('an empty server commits few buffers, none with room for a huge page, and c
   expect(access.pools[0].capacityBytes).toBeGreaterThan(Math.min(process.availableMemory(), 50 * GIB));
 });
 
-describeWith(['prlimit'], 'under a limit', () => {
+describeWith(['prlimit'], 'under a memory limit of the operating system', () => {
   test('20 embedded servers run at once in 4 GB, half of them with a journal', async () => {
     const program = join(import.meta.dirname, 'many-servers.cjs');
     const ended = await run('prlimit', ['--data=4000000000', process.execPath, program, await bundleLibrary(), '20']);
@@ -138,7 +138,7 @@ describeWith(['prlimit'], 'under a limit', () => {
     for (const n of stored.slice(-100)) expect(await again.must('GET', n)).toBe(textOf(n));
   });
 
-  test('a write whose reply gets no memory loses its connection, and a read gets OOM', async () => {
+  test('without memory for its reply, a write closes its connection and a read gets OOM', async () => {
     const server = await start({ appendonly: 'no' });
     const client = await server.connect();
     for (const name of ['set', 'members']) await addMembers(client, name);
@@ -239,7 +239,7 @@ describeWith(['prlimit'], 'under a limit', () => {
     expect(await client.must('WAITAOF', 1, 0, 0)).toEqual([1, 0]);
   });
 
-  test('a snapshot without memory for old bytes fails, and a thread without memory does not start', async () => {
+  test('a snapshot fails without memory for copy-on-write data, and a new worker is refused', async () => {
     const server = await start();
     const client = await server.connect();
     allowMore(server, 20 * MIB);

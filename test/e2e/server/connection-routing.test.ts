@@ -181,7 +181,7 @@ test('a busy worker gives connections to a new one if a core is idle', async () 
   );
 });
 
-test('with the default routing, load moves connections, and a busy latch sends commands through the rings', async () => {
+test('by default, load moves connections between workers, and latch contention forwards commands', async () => {
   const options = { save: '', appendonly: 'no' };
   const { server, admin, info } = await start({}, { ...planted([IDLE_CORES]), hasDefaults: true, options });
   expect(await admin.must('CONFIG', 'GET', 'connection-routing')).toEqual(['connection-routing', 'slot']);

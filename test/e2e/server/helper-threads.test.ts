@@ -104,7 +104,7 @@ describeSkein('helper threads', () => {
   test.each([
     ['stops the others', 1, FOR_EVER_MICROS],
     ['removes those that are complete', SHARDS - 1, 0],
-  ])('a file that fails %s, and the next rewrite works', async (_, shard, delayMicros) => {
+  ])('a failure to write one file %s, and the next rewrite works', async (_, shard, delayMicros) => {
     const { server, client, files, delay, outcome, expectKept } = await start([ANY_SIZE]);
     const bases = files('*.base.*');
     const obstacle = join(server.directory, `appendonlydir/shard-${shard}/temp-${server.pid}.rdb`);
@@ -138,7 +138,7 @@ describeSkein('helper threads', () => {
     await expectKept(() => server.kill());
   });
 
-  test('the death of one ends the server', async () => {
+  test('the server exits with status 1 if one of them dies', async () => {
     const dies: Plant = {
       file: 'src/server/persistence/background-save.ts',
       text: 'const result = new SaveRun(',
@@ -165,7 +165,7 @@ describeSkein('helper threads', () => {
     expect(server.log()).toContain('failed while idle');
   });
 
-  test('none starts near the memory limit of a container', async () => {
+  test('are not started near the memory limit of a container', async () => {
     const near: Plant = {
       file: 'src/server/main/container-watch.ts',
       text: '  isNear = false;\n  private',
@@ -181,7 +181,7 @@ describeSkein('helper threads', () => {
     expect(await outcome()).toBe('ok');
   });
 
-  test('the commit log is synced, and used, while a snapshot stands still', async () => {
+  test('the commit log is created and used while a snapshot is stalled', async () => {
     const { server, client, delay } = await start([ANY_SIZE], { appendfsync: 'no' });
     await delay(FOR_EVER_MICROS);
     await client.must('BGSAVE');

@@ -14,7 +14,7 @@ afterAll(() => servers.removeAll());
 const LARGE_BYTES = 70 * 2 ** 20;
 
 describeSkein('a large data set', () => {
-  test('is in its first snapshot', async () => {
+  test('is saved completely by the first BGSAVE, and loads after a kill', async () => {
     const start = { command: serverUnderTest(), options: { save: [3600, 1] }, skeinOptions: { workers: 1, shards: 2 } };
     const server = await servers.start(start);
     const client = await server.connect();

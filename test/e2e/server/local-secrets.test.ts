@@ -118,7 +118,7 @@ function modesIn(home: string): string[] {
 test.each([
   ['a private directory', 0o755, '600'],
   ['a directory that is shared with a group', 0o2755, (0o660 & ~process.umask()).toString(8)],
-])('the journal, its rewrite and a snapshot in %s', async (_, mode, expected) => {
+])('the journal, its rewrite and a snapshot get restricted file modes in %s', async (_, mode, expected) => {
   const home = mkdtempSync(join(directory, 'data-'));
   chmodSync(home, mode);
   const [options, skeinOptions] = [{ appendonly: 'yes' }, { workers: 1, shards: 2 }];

@@ -23,7 +23,7 @@ const LINES = [
   'ts-compaction-policy ""',
 ];
 
-test('a file may have the modules of Redis with their settings and rules, and CONFIG REWRITE keeps them', async () => {
+test('a config file may contain Redis modules, their settings and ACL rules; CONFIG REWRITE keeps them', async () => {
   const user = 'user app on nopass ~* +@all -@cuckoo -@timeseries -cf.add +ts.get -@json';
   const server = await servers.start({ command: SKEIN, config: `${[...LINES, user].join('\n')}\n` });
   const [warning] = /Settings without effect.*/.exec(server.log())!;
@@ -54,7 +54,7 @@ test('a Bloom filter keeps the sizes from the settings when the journal is repla
   expect(await client.must('BF.INFO', 'f', 'CAPACITY')).toEqual([5000]);
 });
 
-test('CONFIG SET accepts their settings with a warning', async () => {
+test('CONFIG SET accepts a module setting that has no effect, and logs a warning', async () => {
   const server = await servers.start({ command: SKEIN });
   const client = await server.connect();
   expect(await client.must('CONFIG', 'SET', 'search-workers', 2)).toBe('OK');

@@ -31,7 +31,7 @@ async function fill(client: RespClient, tag: string, mebibytes: number): Promise
   return keys;
 }
 
-test('shards that peak one after the other share their pages, and a journal gives its blocks back', async () => {
+test('pages freed by one shard are reused by others, and the journal releases its blocks', async () => {
   const { client } = await start('yes');
   let peakBytes = 0;
   for (const tag of 'abcdefghijkl') {
@@ -48,7 +48,7 @@ test('shards that peak one after the other share their pages, and a journal give
   );
 });
 
-test('a huge value that is set again and again takes turns with its record in the pages of two', async () => {
+test('overwriting a huge value repeatedly uses memory for about two copies, and replays correctly', async () => {
   const { server, client } = await start('yes');
   for (const fill of 'bcde') {
     await client.must('SET', 'huge', Buffer.alloc(32 * MIB, fill));
@@ -64,7 +64,7 @@ test('a huge value that is set again and again takes turns with its record in th
   expect(String(await (await again.connect()).must('GETRANGE', 'huge', -4, -1))).toBe('eend');
 });
 
-test('free pages go back to the system if INFO says so, and the data beside them stays', async () => {
+test('free pages are returned to the OS if INFO reports mem_returns_pages, and other data stays intact', async () => {
   const { client } = await start('no');
   const [doomed, kept] = [[], []] as string[][];
   for (const tag of 'abcdefgh') {
@@ -85,7 +85,7 @@ test('free pages go back to the system if INFO says so, and the data beside them
   for (const key of kept) expect(String(await client.must('GET', key))).toBe(key.at(-1)!.repeat(20_000));
 });
 
-test('under ulimit -v it starts, follows a higher maxmemory, and saves', async () => {
+test('under ulimit -v the server starts, grows after maxmemory is raised, and rewrites its AOF', async () => {
   const { program, args, kind } = serverUnderTest();
   const command = { kind, program: 'sh', args: ['-c', `ulimit -v ${8 * 2 ** 20}; exec "$@"`, 'sh', program, ...args] };
   const options = { maxmemory: '10mb', appendonly: 'yes' };

@@ -14,8 +14,8 @@ afterEach(() => servers.removeAll());
 const command = serverUnderTest();
 const AOF: StartOptions = { command, options: { appendonly: 'yes' }, skeinOptions: { workers: 2, shards: 2 } };
 
-describeSkein('a server that cannot start itself again', () => {
-  test('says so, and serves', async () => {
+describeSkein('a server that cannot re-execute itself', () => {
+  test('logs the reason, and still serves clients', async () => {
     // Set execPath to a directory. It passes the check for execute permission, so the execve call itself fails.
     const nodeOptions = ['--import', 'data:text/javascript,process.execPath="/"'];
     const server = await servers.start({ command, nodeOptions, startsOver: true });

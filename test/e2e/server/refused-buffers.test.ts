@@ -39,14 +39,14 @@ async function start(options: Options = {}) {
 
 const info = async (client: RespClient): Promise<string> => String(await client.must('INFO', 'replication'));
 
-describeWith(['prlimit'], 'without memory', () => {
+describeWith(['prlimit'], 'when memory allocations fail', () => {
   const transaction = [['MULTI'], ...new Array(200).fill(['APPEND', 'long', HOSTILE.subarray(0, 100_000)]), ['EXEC']];
 
   test.each<[string, Command[], string]>([
     ['a long value', [['SET', 'long', HOSTILE]], '64mb'],
     ['a long transaction', transaction, '64mb'],
     ['a value that has left the backlog', [['SET', 'long', HOSTILE]], '1mb'],
-  ])('a replica ends its link at %s, says why, and syncs again', async (_, commands, backlog) => {
+  ])('a replica drops its link at %s, logs the reason, and syncs again', async (_, commands, backlog) => {
     const master = await start({ 'repl-backlog-size': backlog });
     const httpPort = await freePort();
     const { server, client } = await start({ replicaof: ['127.0.0.1', master.server.port], 'http-port': httpPort });
@@ -99,7 +99,7 @@ describeWith(['prlimit'], 'without memory', () => {
     expect(await client.must('STRLEN', 'long')).toBe(100 * MIB + 1);
   });
 
-  test('tables that are committed on first use leave the reserve of the heap alone', async () => {
+  test('WATCH, BLPOP, SUBSCRIBE and MIGRATE get OOM if their tables cannot be allocated on first use', async () => {
     const [{ server, client }, target] = await Promise.all([start(), start()]);
     const migrate: Command = ['MIGRATE', '127.0.0.1', target.server.port, 'k', 0, 600_000];
     await client.must('SET', 'k', 'v');

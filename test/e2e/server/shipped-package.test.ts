@@ -72,7 +72,7 @@ describeSkein('the package', () => {
     expect(globSync(['**/*.map', '{bench,dist}/**/*.md', 'docs/internals'], { cwd: installed })).toEqual([]);
   });
 
-  test('has the licences of the libraries that it has copies of', () => {
+  test('includes the licences of the libraries that it bundles', () => {
     const text = readFileSync(join(installed, 'dist/THIRD-PARTY-LICENSES.txt'), 'utf8');
     for (const name of ['@orama/stemmers', 'cborg', 'preact']) expect(text).toContain(`==== ${name} `);
     // The full Apache License must be included, because some libraries only refer to it.

@@ -14,7 +14,7 @@ afterEach(() => servers.removeAll());
 const MEMBERS = 20_000;
 const BRIEF_KEYS = 200;
 
-test('keys expire and a snapshot ends', async () => {
+test('active expiry and BGSAVE complete while slow reads continuously hold the latch of a shard', async () => {
   const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 3, 'connection-routing': 'even' } });
   const [admin, ...readers] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
   await admin.must('SADD', '{a}set', ...Array.from({ length: MEMBERS }, (_, i) => `member:${i}`));

@@ -77,7 +77,7 @@ describeSkein('the memory of a snapshot', () => {
     for (let key = 0; key < KEYS; key += 7) expect(await reader.call('GET', `k:${key}`)).toBe(value(key, 0));
   });
 
-  test('a huge value that would exceed the limit waits before it takes memory, unless the old one stays or is newer', async () => {
+  test('overwriting a huge value waits at the limit, but writes that copy no old value do not', async () => {
     const start = { command: serverUnderTest(), skeinOptions: { shards: 1, 'snapshot-memory': '8mb' } };
     const server = await servers.start(start);
     const [client, writer] = [await server.connect(), await server.connect()];

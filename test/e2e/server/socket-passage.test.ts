@@ -63,7 +63,7 @@ describeSkein('sockets reach the workers', () => {
       await waitUntil('all have gone', async () => (await connectedClients()) === 1);
     });
 
-    test('and INFO names the way if it is a fallback, and no other one', async () => {
+    test('and INFO node_fallbacks names the method only if it is a fallback', async () => {
       const secure = await tlsClient(tlsPort);
       // Read the chosen method from the server's log, because the server may run on a different Node.js version than
       // this test.

@@ -29,7 +29,7 @@ const CLOSE_NOTIFY = Buffer.from([1, 0]);
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-test('a worker whose first use of TLS is the name in a certificate can still load certificates', async () => {
+test("a worker can load certificates after its first use of TLS was to read a client's CN", async () => {
   const options = { ...(await tlsOptions()), 'tls-auth-clients-user': 'CN' };
   await servers.start({ command: SKEIN, options, skeinOptions: { workers: 1, 'io-backend': 'auto' } });
   const client = await tlsClient(options['tls-port']);
@@ -97,7 +97,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     return client;
   }
 
-  test('tls-protocols', async () => {
+  test('tls-protocols determines which TLS versions are accepted', async () => {
     const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT:@SECLEVEL=0' } as const;
     const versions = () => Promise.all([old, TLS_12, { minVersion: 'TLSv1.3' } as const].map(versionOf));
     await set('tls-ciphers', 'DEFAULT:@SECLEVEL=0');
@@ -108,7 +108,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     expect(await versions()).toEqual(['TLSv1.1', 'TLSv1.2', 'refused']);
   });
 
-  test('tls-ciphers, tls-ciphersuites and tls-prefer-server-ciphers', async () => {
+  test('tls-ciphers, tls-ciphersuites and tls-prefer-server-ciphers determine the negotiated cipher', async () => {
     const [chacha, aes] = ['TLS_CHACHA20_POLY1305_SHA256', 'TLS_AES_128_GCM_SHA256'];
     await set('tls-ciphers', `${AES_256}:${AES_128}`, 'tls-ciphersuites', `${chacha}:${aes}`);
     const chosen = () =>
@@ -120,7 +120,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     expect(await cipherOf({ ciphers: 'TLS_AES_256_GCM_SHA384' })).toBe('refused');
   });
 
-  test.skipIf(!isInstalled('openssl'))('tls-dh-params-file and tls-ca-cert-dir', async () => {
+  test.skipIf(!isInstalled('openssl'))('tls-dh-params-file sets the DH group, tls-ca-cert-dir the CAs', async () => {
     const openssl = (line: string, input = ''): string => String(execFileSync('openssl', line.split(' '), { input }));
     const dhe = { ...TLS_12, ciphers: 'DHE-RSA-AES128-GCM-SHA256' };
     const keyBits = () => seen(dhe, (socket) => (socket.getEphemeralKeyInfo() as tls.EphemeralKeyInfo).size);
@@ -139,7 +139,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     expect([await versionOf({ cert, key }), await versionOf({})]).toEqual(['TLSv1.3', 'refused']);
   });
 
-  test('a file with several authorities, a certificate with its chain, and a key with a passphrase', async () => {
+  test('a CA bundle, a certificate chain and a key with a passphrase are accepted', async () => {
     const [other, unknown] = [makeCertificate('other'), makeCertificate('unknown')];
     const own = makeCertificate('chained', unknown);
     const locked = own.privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'sesame' });
@@ -180,7 +180,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     }
   });
 
-  test('a certificate that carries the text of another one gets its own user', async () => {
+  test('a certificate that embeds the PEM text of another one logs in as its own CN', async () => {
     for (const user of ['client', 'boss']) await admin.must('ACL', 'SETUSER', user, 'on', '+@all');
     await set('tls-auth-clients-user', 'CN');
     const { cert, key } = makeCertificate('client', AUTHORITY, 'ec', { note: `\n${makeCertificate('boss').cert}` });
@@ -197,7 +197,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     await waitUntil('the log says why', () => server.log().includes('no TLS handshake within 1 seconds'));
   });
 
-  test('a handshake that began before a certificate was required does not end without one', async () => {
+  test('a handshake that began before client certificates became required is not served without one', async () => {
     await set('tls-auth-clients', 'no');
     const client = new TappedTls(port, { cert: undefined, key: undefined });
     const held: Buffer[] = [];
@@ -218,7 +218,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     socket.destroy();
   });
 
-  test('commands in front of close_notify are answered, and the server ends with its own', async () => {
+  test('commands sent before close_notify are answered, and the server then sends close_notify', async () => {
     const client = await tapped();
     let lastRead: Buffer = Buffer.alloc(0);
     client.raw.on('data', (bytes: Buffer) => (lastRead = bytes));
@@ -240,7 +240,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     expect(await admin.must('EXISTS', 'forged')).toBe(0);
   });
 
-  test('a client can update its keys', async () => {
+  test('commands are still answered after each TLS KeyUpdate from the client', async () => {
     const client = await tapped();
     for (let i = 1; i <= 5; i++) {
       client.raw.write(Buffer.concat([client.keyUpdate(), client.record(CONTENT.data, 'PING\r\n')]));
@@ -309,7 +309,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     await Promise.all(work);
   });
 
-  test('a connection outlives its worker and its certificate, in the middle of a record', async () => {
+  test('a connection with a partly received record survives worker retirement and a new certificate', async () => {
     const clients = await Promise.all([1, 2, 3, 4].map(tapped));
     const records = clients.map((client) => client.record(CONTENT.data, 'PING\r\n'));
     for (const [i, { raw }] of clients.entries()) raw.write(records[i].subarray(0, 3 + 4 * i));

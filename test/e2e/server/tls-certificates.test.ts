@@ -55,14 +55,14 @@ test('only a valid certificate with the name of an enabled user logs in', async 
   expect(await admin.must('INFO', 'stats')).toContain('acl_access_denied_tls_cert:3\r');
 });
 
-test('with URI, the first alternative name that is a user counts', async () => {
+test('with tls-auth-clients-user URI, the first URI SAN that names a user logs in', async () => {
   await admin.must('CONFIG', 'SET', 'tls-auth-clients', 'yes', 'tls-auth-clients-user', 'URI');
   const withUris = (...uris: string[]): Certificate => makeCertificate('ann', AUTHORITY, 'ec', { uris });
   expect(await userOf(withUris('spiffe://other', 'spiffe://app/a,b'))).toBe('spiffe://app/a,b');
   expect(await userOf(withUris('spiffe://other, URI:ann'))).toBe('NOAUTH');
 });
 
-test('renewed files are used without a command, but not before they fit together and are valid', async () => {
+test('renewed certificate files are reloaded automatically, once they match each other and are valid', async () => {
   const shownName = async (): Promise<unknown> => {
     const socket = await connectTls(port);
     const name = socket.getPeerCertificate().subject.CN;

@@ -20,7 +20,7 @@ async function start(own: Options = {}, env = {}) {
   return { server, admin, workers };
 }
 
-test('many connections start a worker, which ends when they are gone, and hands over the rest', async () => {
+test('a worker starts for many connections, and retires when idle without dropping its last client', async () => {
   const { server, admin, workers } = await start({ 'worker-idle-time': 1 });
   const first = await Promise.all(Array.from({ length: 130 }, () => server.connect()));
   await waitUntil('a second worker starts', async () => (await workers()) === 2, undefined, 50);
@@ -35,7 +35,7 @@ test('many connections start a worker, which ends when they are gone, and hands 
   expect(await late.must('GET', 'key')).toBe('value');
 });
 
-test('min-workers starts workers, up to workers, and even routing starts all', async () => {
+test('min-workers starts workers up to the workers limit, and connection-routing even starts all', async () => {
   const { admin, workers } = await start();
   await admin.must('CONFIG', 'SET', 'min-workers', 2);
   expect(await workers()).toBe(2);

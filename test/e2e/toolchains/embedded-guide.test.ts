@@ -94,7 +94,7 @@ const RUNNERS: Record<string, (directory: string, name: string) => string[]> = {
   jest: (directory, name) => [join(modules, 'jest/bin/jest.js'), '--rootDir', directory, '--watchman=false', name],
 };
 
-test.each(examples)('$name', ({ name }) => {
+test.each(examples)('the example $name runs successfully', ({ name }) => {
   const { status, stdout, stderr } = run(...(RUNNERS[dirname(name)]?.(join(home, dirname(name)), name) ?? [name]));
   expect(status, stdout + stderr).toBe(0);
   if (OUTPUT[name] !== undefined) expect(stdout).toContain(OUTPUT[name]);
@@ -112,7 +112,7 @@ test('the drop-in for ioredis-mock lets Jest end, after a blocking command and w
   expect(status, stderr).toBe(0);
 });
 
-test('fake timers that are there before the package loads stop nothing, and the server sets none', () => {
+test('fake timers installed before the package loads do not block the server, which sets none of them', () => {
   writeFileSync(
     join(home, 'vitest/early.test.mjs'),
     `import { once } from 'node:events';

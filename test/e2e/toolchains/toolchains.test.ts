@@ -56,7 +56,7 @@ test('the library has the code of every command', async () => {
   expect(count).toBeGreaterThan(400);
 });
 
-test('an uncaught error prints no pages of minified code', async () => {
+test('an uncaught error prints its message without pages of minified code', async () => {
   const program = "require('skein-server').createServer().then(({ db }) => [db.set('key', 'text'), db.incr('key')])";
   const { output } = await run(NODE, ['--eval', program]);
   expect(output.slice(-3000)).toContain('not an integer');
@@ -206,7 +206,7 @@ describeWith([DENO], 'Deno', () => {
     expect(later.output).toMatch(/^ERR: .*appendonly does not work in Deno/);
   });
 
-  test('refuses the program in one line', async () => {
+  test('refuses to run the standalone server, with a one-line error', async () => {
     const output = expect.stringMatching(/^The server needs Node\.js.*\n$/);
     expect(await deno(skein, '--port', '0')).toEqual({ failed: true, output });
   });

@@ -25,7 +25,7 @@ describe('CLIENT ONCE', () => {
     ['CLIENT ONCE s 1; WATCH k; MULTI; INCR k; INCR j; EXEC', [1, 1]],
     ['MULTI; CLIENT ONCE s 1; INCR k; EXEC', ['OK', 1]],
     ['CLIENT SNAPSHOT ON; CLIENT ONCE s 1; MULTI; INCR k; EXEC', [1]],
-  ])('%s', (line, reply) => {
+  ])('a retry returns the stored reply and does not run again: %s', (line, reply) => {
     expect([a.line(line), b.line(line), a.line(line)]).toEqual([reply, reply, reply]);
     expect(a.line('INCR k')).toBe(2);
   });
@@ -254,7 +254,7 @@ describe('histories', () => {
   });
 
   test.each(['SETRANGE k 2000000 x', 'XADD {k}:history 9999999999999 type hash value junk expires -1'])(
-    'no value after %s',
+    'a historical read gets NOHISTORY after %s',
     (line) => {
       a.line(line);
       rig.keepHistory('* 1h');

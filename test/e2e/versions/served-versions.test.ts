@@ -217,6 +217,6 @@ const FAULTS: [string, Plant, (server: ServerProcess) => Promise<string | null>]
   ],
 ];
 
-test.each(FAULTS)('planted: %s', async (_, plant, check) => {
+test.each(FAULTS)('a planted fault is detected: %s', async (_, plant, check) => {
   expect(await check(await start(JOURNAL, [plant]))).not.toBe(null);
 });

@@ -30,7 +30,7 @@ test('a poller runs under advanceTimersByTimeAsync', async () => {
   expect(rounds).toEqual([1, 2, 3, 4, 5]);
 }, 180_000);
 
-test('a spy on Date ends no server, and keeps none from loading or starting', async () => {
+test('mocking Date does not break a running server, or prevent another from loading and starting', async () => {
   const redis = new Redis(7001);
   await redis.set('k', 'v', 'EX', 3600);
   const date = new Date(0);
