@@ -19,7 +19,7 @@ function userWith(...rules: string[]) {
   return { server, session, run };
 }
 
-test('a client begins in database 0, where it may only do what needs no data', () => {
+test('a user without access to database 0 can run only commands that access no data until it selects another', () => {
   const { run } = userWith('db=1,2');
   for (const line of ['GET a', 'KEYS *', 'DBSIZE', 'SCAN 0', 'FLUSHDB', 'WATCH a', 'EVAL return(1) 0', 'SELECT 0'])
     expect([line, ...run(line)]).toEqual([line, DENIED]);
@@ -48,13 +48,13 @@ test('no command reaches into another database', () => {
   expect(run('COPY a b DB 2; MOVE a 2; SWAPDB 1 2; FLUSHDB')).toEqual([':1\r\n', ':1\r\n', OK, OK]);
 });
 
-test('a list of all databases is as good as alldbs', () => {
+test('a db= rule that lists every database allows FLUSHALL, and one that omits a database does not', () => {
   const all = Array.from({ length: 16 }, (_, db) => db);
   expect(userWith(`db=${all}`).run('FLUSHALL')).toEqual([OK]);
   expect(userWith(`db=${all.map((db) => db + 1)}`).run('FLUSHALL')).toEqual([DENIED]);
 });
 
-test('the replies that CLIENT ONCE keeps may come from any database, so they need all', () => {
+test('a user needs access to all databases to read the replies that CLIENT ONCE stores', () => {
   const { server, session, run } = userWith('db=15');
   run('SELECT 15');
   expect(server.runAs(session, 'EXISTS', sessionKey('name', 'default'))).toMatch(/^-NOPERM .* key/);
@@ -72,7 +72,7 @@ test('one selector must allow the command, its keys and its databases', () => {
   expect(run('GET b; SET r:a 1').map((reply) => reply.slice(0, 7))).toEqual(['-NOPERM', '-NOPERM']);
 });
 
-test('the commands of a transaction are judged in the database in which they will run', () => {
+test('ACL checks each command of a transaction against the database in which it will run', () => {
   const { run } = userWith('db=1', '(+select db=2)');
   expect(run('MULTI; SELECT 1; SELECT 99; INCR n; EXEC').at(-1)).toMatch(/^\*3\r\n\+OK\r\n-ERR DB index.*\r\n:1\r\n$/);
   expect(run('MULTI; SELECT 2; INCR n; EXEC').slice(2)).toEqual([
@@ -82,7 +82,7 @@ test('the commands of a transaction are judged in the database in which they wil
   expect(run('MULTI; INCR n; EXEC').at(-1)).toBe('*1\r\n:2\r\n');
 });
 
-test('if EXEC refuses a SELECT, the next commands are judged in the database that stays', () => {
+test('if EXEC denies a SELECT, later commands are checked against the database that is still selected', () => {
   const { server, run } = userWith('db=1');
   run('MULTI; SELECT 1; SET a 1');
   server.run('ACL', 'SETUSER', 'u', '-select');
@@ -90,7 +90,7 @@ test('if EXEC refuses a SELECT, the next commands are judged in the database tha
   expect(server.effects()).toEqual([]);
 });
 
-test('a script is judged in the database that it has selected', () => {
+test('ACL checks the commands of a script against the database that the script has selected', () => {
   const { server, session } = userWith('db=0', '(+select db=2)');
   const script = (code: string): string => server.runAs(session, 'EVAL', code, 0);
   expect(script("return redis.pcall('select', 1)")).toBe(`-ERR ACL failure in script: ${DENIED.slice(8)}`);
@@ -108,7 +108,7 @@ test('refusals are counted and logged with the database, or with the command if 
   );
 });
 
-test('a user without such a rule is shown as Redis can read it', () => {
+test('ACL LIST and ACL GETUSER show no database rule for a user with access to all databases', () => {
   const { server } = userWith('db=1', 'alldbs');
   expect(server.run('ACL', 'LIST') + server.run('ACL', 'GETUSER', 'u')).not.toMatch(/dbs|db=|databases/);
 });

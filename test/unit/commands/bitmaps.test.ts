@@ -31,7 +31,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     return server;
   }
 
-  it('SETBIT and GETBIT', () => {
+  it('SETBIT returns the old bit and extends the string, GETBIT reads it, and invalid arguments are rejected', () => {
     const server = started();
     expect(server.run('SETBIT', 'k', 7, 1)).toBe(':0\r\n');
     expect(server.run('SETBIT', 'k', 7, 1)).toBe(':1\r\n');
@@ -121,7 +121,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     expect(server.run('BITPOS', 'nokey', 0, 5, 6)).toBe(':0\r\n');
   });
 
-  it.each([1, 4])('BITOP over %i shards', (shards) => {
+  it.each([1, 4])('BITOP stores the bytewise result of each operation, over %i shards', (shards) => {
     const server = started(shards);
     const operations: [string, (x: number, y: number, z: number) => number][] = [
       ['AND', (x, y, z) => x & y & z],
@@ -156,7 +156,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     );
   });
 
-  it('BITOP NOT, large values and invalid arguments', () => {
+  it('BITOP inverts with NOT, handles large values, and rejects invalid arguments', () => {
     const server = started(2);
     server.run('SET', 'a', 'a\0ÿ');
     expect(server.run('BITOP', 'NOT', 'to', 'a')).toBe(':3\r\n');

@@ -18,7 +18,7 @@ function firstOverlap(known: readonly string[], added: readonly string[]): strin
   return '';
 }
 
-test('names the first two prefixes that overlap', () => {
+test('the error of CLIENT TRACKING names the first two prefixes that overlap', () => {
   const server = new InProcess();
   const prefixes = fc.uniqueArray(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), minLength: 1, maxLength: 4 }), {
     maxLength: 6,

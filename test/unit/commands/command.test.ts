@@ -61,7 +61,7 @@ describe('the command table', () => {
     expect(COMMANDS.byName('get|x')).toBeNull();
   });
 
-  it('agrees with a plain map', () => {
+  it('looks up random names case-insensitively with the same results as a Map', () => {
     const name = fc.stringMatching(/^[a-d_\-0]{1,10}$/);
     const word = fc.oneof(
       name,

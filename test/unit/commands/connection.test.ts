@@ -6,7 +6,7 @@ import { InProcess } from './in-process.ts';
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
 describe('the connection', () => {
-  it('PING, ECHO, SELECT', () => {
+  it('PING and ECHO return their argument, and SELECT accepts only a valid database index', () => {
     const server = new InProcess();
     expect(server.run('PING')).toBe('+PONG\r\n');
     expect(server.run('ping', 'a b')).toBe(bulk('a b'));
@@ -35,7 +35,7 @@ describe('the connection', () => {
     expect(server.run('CONFIG')).toBe("-ERR wrong number of arguments for 'config' command\r\n");
   });
 
-  it('AUTH without a password set', () => {
+  it('without a configured password, AUTH <password> fails and AUTH default accepts any password', () => {
     const server = new InProcess();
     expect(server.run('AUTH', 'x')).toMatch(/^-ERR AUTH <password> called without any password configured/);
     expect(server.run('AUTH', 'default', 'anything')).toBe('+OK\r\n');
@@ -43,7 +43,7 @@ describe('the connection', () => {
     expect(server.run('AUTH', 'a', 'b', 'c')).toBe('-ERR syntax error\r\n');
   });
 
-  it('AUTH with a password', () => {
+  it('with requirepass, commands get NOAUTH until AUTH gives the exact password, and again after RESET', () => {
     const server = new InProcess({ settings: { requirepass: 'secret' } });
     expect(server.run('PING')).toBe('-NOAUTH Authentication required.\r\n');
     for (const wrong of ['', 'secre', 'secrets', 'secretsecret', 'Secret']) {
@@ -91,7 +91,7 @@ describe('the connection', () => {
     expect(server.run('PING')).toBe('+PONG\r\n');
   });
 
-  it('RESET and QUIT', () => {
+  it('RESET restores the defaults of the connection, and QUIT closes it after the reply', () => {
     const server = new InProcess();
     server.run('HELLO', 3, 'SETNAME', 'zoe');
     server.run('SELECT', 3);
@@ -107,7 +107,7 @@ describe('the connection', () => {
 });
 
 describe('CLIENT', () => {
-  it('names and ids', () => {
+  it('ID returns the client id, and SETNAME and SETINFO store valid values and reject invalid ones', () => {
     const server = new InProcess();
     expect(server.run('CLIENT', 'ID')).toBe(`:${server.session.id}\r\n`);
     expect(server.run('CLIENT', 'GETNAME')).toBe('$-1\r\n');
@@ -252,7 +252,7 @@ describe('CLIENT', () => {
     expect(keys.map((key) => server.run('OBJECT', 'IDLETIME', key).trim())).toEqual([':0', ':0', ':0', ':10']);
   });
 
-  it('NO-EVICT and NO-TOUCH', () => {
+  it('NO-EVICT and NO-TOUCH set the flags of the client', () => {
     const server = new InProcess();
     expect(server.run('CLIENT', 'NO-EVICT', 'on')).toBe('+OK\r\n');
     expect(server.run('CLIENT', 'NO-TOUCH', 'ON')).toBe('+OK\r\n');

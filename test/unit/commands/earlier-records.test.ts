@@ -7,7 +7,7 @@ import { InProcess } from './in-process.ts';
 
 const ROUNDED = '9223372036854776000';
 
-test('an expiry time that was rounded beyond 64 bits', () => {
+test('a replayed expiry time that was rounded beyond 64 bits is clamped, but rejected from a client', () => {
   const server = new InProcess();
   server.run('SET', 'k', 'v');
   const payload = server
@@ -26,7 +26,7 @@ test('an expiry time that was rounded beyond 64 bits', () => {
   }
 });
 
-test('the deletion of a library that the journal never had', () => {
+test('FUNCTION DELETE of a missing library succeeds in a replay, but fails for a client', () => {
   expect(new InProcess().run('FUNCTION', 'DELETE', 'lost')).toBe('-ERR Library not found\r\n');
   expect(new InProcess({ replays: true }).run('FUNCTION', 'DELETE', 'lost')).toBe('+OK\r\n');
 });

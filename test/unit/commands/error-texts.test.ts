@@ -32,13 +32,13 @@ const CASES: readonly [command: string, error: string][] = [
   ['ZRANDMEMBER k -9223372036854775807 WITHSCORES', 'ERR value is out of range'],
 ];
 
-test.each(CASES)('%s', (command, error) => {
+test.each(CASES)('%s gets the expected error text', (command, error) => {
   expect(new InProcess({ settings: { 'enable-debug-command': 'yes' } }).run(...command.split(' '))).toBe(
     `-${error}\r\n`,
   );
 });
 
-test('CLIENT CACHING of a client that tracks without OPTIN', () => {
+test('CLIENT CACHING is rejected when tracking is on without OPTIN or OPTOUT', () => {
   const server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });
   server.run('CLIENT', 'TRACKING', 'ON');
   expect(server.run('CLIENT', 'CACHING', 'YES')).toBe(

@@ -47,7 +47,7 @@ const fieldsCount = (server: InProcess, key: string): number => {
 };
 
 describe('setting and reading field expiry', () => {
-  it('reply codes of HEXPIRE and related commands', () => {
+  it('HEXPIRE, HTTL and related commands reply with a status code or a time for each field', () => {
     const server = new InProcess();
     const now = server.nowMs;
     server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 3);
@@ -118,7 +118,7 @@ describe('setting and reading field expiry', () => {
     expect(server.effects()).toEqual(['0 0 HSET h a 1']);
   });
 
-  it('HGETEX, HSETEX, HGETDEL', () => {
+  it('HSETEX and HGETEX apply their conditions and expiry options, and HGETDEL deletes what it returns', () => {
     const server = new InProcess();
     expectReplies(server, [
       [['HSETEX', 'h', 'FXX', 'FIELDS', 1, 'a', 1], ':0\r\n'],
@@ -210,7 +210,7 @@ describe('expired fields', () => {
     }
   });
 
-  it('take the key with them if they are its last, also its expiry time', () => {
+  it('delete the key and its expiry time if no other field is left', () => {
     const server = lapsed();
     server.run('PEXPIRE', 'h', 5000);
     server.run('HPEXPIRE', 'h', 1, 'FIELDS', 1, 'c');

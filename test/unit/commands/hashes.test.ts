@@ -19,7 +19,7 @@ function effectsOf(server: InProcess, ...words: Words): string[] {
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n';
 
 describe('setting and reading fields', () => {
-  it('HSET, HGET, HMGET, HLEN, HSTRLEN, HEXISTS, HDEL', () => {
+  it('HSET and HDEL change fields, and HGET, HMGET, HLEN, HSTRLEN and HEXISTS reflect that', () => {
     expectReplies(new InProcess(), [
       [['HSET', 'h', 'a', 1, 'b', 'two', 'a', 3], ':2\r\n'],
       [['HSET', 'h', 'a', 4, 'c', ''], ':1\r\n'],
@@ -46,7 +46,7 @@ describe('setting and reading fields', () => {
     ]);
   });
 
-  it('all fields, in RESP2 and RESP3', () => {
+  it('HGETALL, HKEYS and HVALS return all fields or values, and HGETALL is a map in RESP3', () => {
     const server = new InProcess();
     server.run('HSET', 'h', 'a', '1', 'b', 'x');
     expectReplies(server, [
@@ -65,7 +65,7 @@ describe('setting and reading fields', () => {
     ]);
   });
 
-  it('errors', () => {
+  it('wrong types and invalid arguments get errors and change nothing', () => {
     const server = new InProcess();
     server.run('SET', 's', 'v');
     const commands: Words[] = [
@@ -124,7 +124,7 @@ describe('setting and reading fields', () => {
     expect(server.effects()).toHaveLength(2);
   });
 
-  it('HINCRBY over the whole int64 range, and HINCRBYFLOAT', () => {
+  it('HINCRBY is exact over the whole int64 range, and HINCRBYFLOAT adds decimals', () => {
     expectReplies(new InProcess(), [
       [['HINCRBY', 'h', 'a', 5], ':5\r\n'],
       [['HINCRBY', 'h', 'a', -7], ':-2\r\n'],
@@ -206,7 +206,7 @@ describe('encodings', () => {
 });
 
 describe('HRANDFIELD and HSCAN', () => {
-  it.each([3, 2000])('HSCAN NOVALUES: %i fields', (count) => {
+  it.each([3, 2000])('HSCAN NOVALUES returns only the field names of a hash with %i fields', (count) => {
     const server = new InProcess();
     const names = Array.from({ length: count }, (_, i) => `f${i}`);
     for (const name of names) server.run('HSET', 'h', name, 'v1');
@@ -225,7 +225,7 @@ describe('HRANDFIELD and HSCAN', () => {
 
   const fields = (reply: string): string[] => reply.split('\r\n').filter((part) => /^[fv]\d/.test(part));
 
-  it.each([10, 2000])('%i fields', (count) => {
+  it.each([10, 2000])('HRANDFIELD repeats fields only for a negative count, in a hash with %i fields', (count) => {
     const server = new InProcess();
     for (let i = 0; i < count; i++) server.run('HSET', 'h', `f${i}`, `v${i}`);
     const one = fields(server.run('HRANDFIELD', 'h'));

@@ -104,7 +104,7 @@ describe('PFMERGE', () => {
   });
 });
 
-test('PFDEBUG and PFSELFTEST', () => {
+test('PFDEBUG shows the sparse encoding and the registers, and PFSELFTEST passes', () => {
   run('PFADD', 'h', 'a');
   expect(run('PFDEBUG', 'DECODE', 'h')).toMatch(/^\$\d+\r\n[zZ]:\d+ v:\d,1 [zZ]:\d+\r\n$/);
   expect(

@@ -123,7 +123,7 @@ describe.each([1, 4])('RENAME, COPY and MOVE in %i shards', (shards) => {
     expect(server.run('DBSIZE')).toBe(':1\r\n');
   });
 
-  it('RENAME without an expiry, onto itself and of a missing key', () => {
+  it('RENAME drops the expiry of the destination, is a no-op onto itself, and fails for a missing key', () => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     put(server, from, 'v');

@@ -19,7 +19,7 @@ const all = (key: string) => run('LRANGE', key, 0, -1);
 const encoding = (key: string) => run('OBJECT', 'ENCODING', key).split('\r\n')[1];
 
 describe('pushing and popping', () => {
-  test('at both ends, one or several', () => {
+  test('adds and removes one or several elements at either end, and deletes an empty list', () => {
     expect(run('RPUSH', 'l', 'a', 'b', 3)).toBe(':3\r\n');
     expect(run('LPUSH', 'l', 'x', 'y')).toBe(':5\r\n');
     expect(all('l')).toBe(bulks('y', 'x', 'a', 'b', 3));
@@ -49,7 +49,7 @@ describe('pushing and popping', () => {
     expect(server.effects()).toEqual(['0 0 RPUSH l m', '0 0 RPUSHX l n o', '0 0 LPUSHX l k']);
   });
 
-  test('the count argument of LPOP and RPOP', () => {
+  test('LPOP and RPOP accept a count of 0 or beyond the length, and reject a negative one', () => {
     expect(run('LPOP', 'none')).toBe('$-1\r\n');
     expect(run('LPOP', 'none', 1)).toBe('*-1\r\n');
     run('RPUSH', 'l', 'a');
@@ -107,7 +107,7 @@ describe('LMPOP', () => {
 });
 
 describe('reading', () => {
-  test('LINDEX, LLEN', () => {
+  test('LLEN returns the length, and LINDEX the element or nil for an index out of range', () => {
     run('RPUSH', 'l', 'a', 'b', 'c');
     expect(run('LLEN', 'l')).toBe(':3\r\n');
     expect(run('LLEN', 'none')).toBe(':0\r\n');
@@ -133,7 +133,7 @@ describe('reading', () => {
     expect(run('LRANGE', 'none', 'x', 0)).toBe(NOT_INTEGER);
   });
 
-  test('LPOS', () => {
+  test('LPOS returns the positions selected by RANK, COUNT and MAXLEN, and rejects invalid options', () => {
     run('RPUSH', 'l', 'a', 'b', 'c', 1, 2, 3, 'c', 'c');
     expect(run('LPOS', 'l', 'a')).toBe(':0\r\n');
     expect(run('LPOS', 'l', 'c', 'RANK', 2)).toBe(':6\r\n');
@@ -153,7 +153,7 @@ describe('reading', () => {
 });
 
 describe('changing in the middle', () => {
-  test('LSET', () => {
+  test('LSET replaces an element, and rejects an index out of range and a missing key', () => {
     run('RPUSH', 'l', 'a', 'b', 'c');
     expect(run('LSET', 'l', 1, 'B')).toBe('+OK\r\n');
     expect(run('LSET', 'l', -1, 7)).toBe('+OK\r\n');
@@ -164,7 +164,7 @@ describe('changing in the middle', () => {
     expect(run('LSET', 'none', 'x', 'x')).toBe('-ERR no such key\r\n');
   });
 
-  test('LINSERT', () => {
+  test('LINSERT inserts before or after the pivot, and returns -1 if the pivot is missing', () => {
     run('RPUSH', 'l', 'a', 'b');
     expect(run('LINSERT', 'l', 'before', 'a', 'x')).toBe(':3\r\n');
     expect(run('LINSERT', 'l', 'AFTER', 'b', 'y')).toBe(':4\r\n');
@@ -174,7 +174,7 @@ describe('changing in the middle', () => {
     expect(run('LINSERT', 'l', 'BESIDE', 'a', 'y')).toBe('-ERR syntax error\r\n');
   });
 
-  test('LREM from both ends', () => {
+  test('LREM removes matches from the head or the tail, and deletes an empty list', () => {
     run('RPUSH', 'l', 'a', 'b', 'a', 'c', 'a', 1, '01');
     expect(run('LREM', 'l', 1, 'a')).toBe(':1\r\n');
     expect(run('LREM', 'l', -1, 'a')).toBe(':1\r\n');
@@ -213,7 +213,7 @@ describe('changing in the middle', () => {
     while (space.freeDropped(50));
   });
 
-  test('LTRIM', () => {
+  test('LTRIM keeps only the range, and deletes the key if the range is empty', () => {
     run('RPUSH', 'l', 1, 2, 3, 4, 5);
     expect(run('LTRIM', 'l', 1, -2)).toBe('+OK\r\n');
     expect(all('l')).toBe(bulks(2, 3, 4));
@@ -226,7 +226,7 @@ describe('changing in the middle', () => {
 });
 
 describe('LMOVE and RPOPLPUSH', () => {
-  test('between lists and within one', () => {
+  test('move an element between two lists or within one, and are journalled verbatim', () => {
     run('RPUSH', 'a', 1, 2, 3);
     expect(run('LMOVE', 'a', 'b', 'LEFT', 'RIGHT')).toBe(bulk('1'));
     expect(run('RPOPLPUSH', 'a', 'b')).toBe(bulk('3'));
@@ -316,7 +316,7 @@ describe('encodings', () => {
     expect(encoding('short')).toBe('listpack');
   });
 
-  test('limits in bytes', () => {
+  test('a listpack becomes a quicklist above the byte limit, and converts back when it shrinks', () => {
     run('RPUSH', 'l', 'x'.repeat(8000));
     expect(encoding('l')).toBe('listpack');
     run('LSET', 'l', 0, 'x'.repeat(8200));
@@ -344,7 +344,7 @@ function model(list: string[], [name, ...words]: readonly string[]): void {
     list.splice(list.indexOf(words[1]) + (first === 'AFTER' ? 1 : 0), 0, words[2]);
 }
 
-test('random commands do to a list what they do to an array, whatever the limits', () => {
+test('random list commands match an array model for any list-max-listpack-size', () => {
   const element = fc.oneof(
     fc.constantFrom('a', 'b', '1', '-70000', 'x'.repeat(70), 'long'.repeat(600)),
     fc.nat(5).map(String),

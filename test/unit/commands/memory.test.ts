@@ -87,7 +87,7 @@ test('MEMORY DOCTOR reports a high peak', () => {
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('Peak');
 });
 
-test('MEMORY MALLOC-STATS, PURGE, HELP', () => {
+test('MEMORY MALLOC-STATS lists the blocks per shard, PURGE replies OK, and HELP lists subcommands', () => {
   expect(String(call('MEMORY', 'MALLOC-STATS'))).toMatch(/shard 1: \d+ blocks/);
   expect(call('MEMORY', 'PURGE')).toBe('OK');
   expect(String(call('MEMORY', 'HELP'))).toContain('USAGE');

@@ -94,7 +94,7 @@ describe('INFO', () => {
 });
 
 describe('CONFIG', () => {
-  it('GET and SET', () => {
+  it('SET changes settings and rejects invalid arguments, and GET returns those that match its patterns', () => {
     const server = new InProcess({ shards: 2 });
     expect(server.run('CONFIG', 'GET', 'maxmemory')).toBe(`*2\r\n${bulk('maxmemory')}${bulk('0')}`);
     expect(server.run('CONFIG', 'SET', 'maxmemory', '1kb', 'hz', '20')).toBe('+OK\r\n');
@@ -168,7 +168,7 @@ describe('COMMAND', () => {
     expect(uses('RENAME', 'a', 'b')).toBe('+RW+access+delete+OW+update');
   });
 
-  it('GETKEYS and GETKEYSANDFLAGS', () => {
+  it('GETKEYS and GETKEYSANDFLAGS return the keys of a command, or an error if it is invalid or has none', () => {
     expect(server.run('COMMAND', 'GETKEYS', 'RENAME', 'a', 'b')).toBe('*2\r\n$1\r\na\r\n$1\r\nb\r\n');
     expect(server.run('COMMAND', 'GETKEYS', 'del', 'a', 'b', 'c')).toBe('*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n');
     expect(server.run('COMMAND', 'GETKEYS', 'OBJECT', 'ENCODING', 'k')).toBe('*1\r\n$1\r\nk\r\n');
@@ -183,7 +183,7 @@ describe('COMMAND', () => {
 });
 
 describe('other server commands', () => {
-  it('TIME, LASTSAVE, ROLE', () => {
+  it('TIME returns the clock, LASTSAVE initially the start time, and ROLE master', () => {
     const server = new InProcess();
     const { nowMs } = server;
     server.nowMs += 1234;
@@ -192,7 +192,7 @@ describe('other server commands', () => {
     expect(server.run('ROLE')).toBe('*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n');
   });
 
-  it('SHUTDOWN', () => {
+  it('SHUTDOWN rejects conflicting options, and forwards valid ones to the server control without a reply', () => {
     const calls: unknown[] = [];
     const server = new InProcess({ control: { ask: (_session, request) => void calls.push(request) } });
     for (const bad of [['x'], ['SAVE', 'NOSAVE'], ['ABORT', 'NOW'], ['NOSAVE', 'ABORT']]) {
@@ -239,7 +239,7 @@ describe('DEBUG', () => {
     expect(calls).toEqual([250, false, true, 'DEBUG LOG: hello', { kind: 'reload', loadsAof: false }]);
   });
 
-  it('OBJECT, STRINGMATCH-LEN, ERROR, PROTOCOL and invalid subcommands', () => {
+  it('OBJECT, STRINGMATCH-LEN, ERROR and PROTOCOL reply in the Redis format, and invalid subcommands fail', () => {
     const server = new InProcess({ settings });
     put(server, 'k', '12');
     expect(server.run('DEBUG', 'OBJECT', 'k')).toMatch(

@@ -71,7 +71,7 @@ describe('encodings', () => {
     expect(encoding('200')).toBe('hashtable');
   });
 
-  test('of stored results', () => {
+  test('of SINTERSTORE, SUNIONSTORE and SDIFFSTORE results depend on the members of the result', () => {
     run('SADD', 'a', '1', '2', 'x');
     run('SADD', 'b', '1', '2', 'y');
     run('SINTERSTORE', 'i', 'a', 'b');
@@ -239,7 +239,7 @@ test('SSCAN returns every member and terminates', () => {
 describe('one set given many times', () => {
   const many = (key: string) => Array.from({ length: 20_000 }, () => key);
 
-  test('counts once', () => {
+  test('gives the same result of a set operation as if it were given once', () => {
     run('SADD', 'a', 1, 2, 3, 'x');
     run('SADD', 'b', 2, 3, 'x', 'y');
     const keys = ['a', ...many('b'), 'a', 'b'];

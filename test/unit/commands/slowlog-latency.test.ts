@@ -66,7 +66,7 @@ describe('LATENCY', () => {
     expect(server.run('LATENCY', 'GRAPH', 'command')).toBe("-ERR No samples available for event 'command'\r\n");
   });
 
-  it('GRAPH and DOCTOR', () => {
+  it('GRAPH draws the samples of an event, and DOCTOR summarizes its spikes', () => {
     const server = withEvents();
     const graph = server.run('LATENCY', 'GRAPH', 'command').split('\n');
     expect(graph[1]).toBe('command - high 300 ms, low 100 ms (all time high 300 ms)');

@@ -10,7 +10,7 @@ const run = (...words: (string | number)[]) => server.run(...words);
 const words = (reply: string) => reply.split('\r\n').filter((line) => line !== '' && !/^[*$~]\d/.test(line));
 
 describe('SORT input', () => {
-  test('numbers of a list, a set, a sorted set', () => {
+  test('lists, sets and sorted sets are sorted numerically, with DESC, LIMIT and BY nosort', () => {
     run('RPUSH', 'l', '3', '10', '-1', '2.5');
     run('SADD', 's', '3', '10', '1');
     run('ZADD', 'z', 1, '10', 2, '9');
@@ -74,7 +74,7 @@ describe('STORE', () => {
     expect(server.effects()).toEqual(['0 0 DEL d']);
   });
 
-  test('in another shard', () => {
+  test('journals the result as RESTORE if the destination is in another shard', () => {
     server = new InProcess({ shards: 2 });
     const [a, b] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b')];
     run('RPUSH', a, '2', '1');
@@ -84,7 +84,7 @@ describe('STORE', () => {
     expect(words(run('LRANGE', b, 0, -1))).toEqual(['1', '2']);
   });
 
-  test('keys that COMMAND GETKEYS finds', () => {
+  test('COMMAND GETKEYS returns the source and the last STORE destination, but no pattern', () => {
     expect(words(run('COMMAND', 'GETKEYS', 'SORT', 'a', 'BY', 'w_*', 'STORE', 'd', 'STORE', 'e'))).toEqual(['a', 'e']);
     expect(words(run('COMMAND', 'GETKEYS', 'SORT', 'a', 'GET', 'store', 'STORE', 'x'))).toEqual(['a', 'x']);
     expect(words(run('COMMAND', 'GETKEYS', 'SORT_RO', 'a', 'BY', 'w_*'))).toEqual(['a']);

@@ -69,7 +69,7 @@ describe.each([
     expect(call('TYPE', 'z')).toBe('none');
   });
 
-  it('ranks, counts and ranges', () => {
+  it('rank, count and range commands select by index, score or member, and reject invalid ranges', () => {
     fill('z', 10);
     expect(call('ZRANK', 'z', 'm3')).toBe(3);
     expect(call('ZREVRANK', 'z', 'm3', 'WITHSCORE')).toEqual([6, '3']);
@@ -192,7 +192,7 @@ describe.each([
     ['half', 2500, 4999],
     ['less than half', 1000, 3000],
     ['few', 2000, 2400],
-  ])('removing a large range: %s', (_where, from, to) => {
+  ])('removing a large range keeps the other members and leaks no memory: %s', (_where, from, to) => {
     const names = Array.from({ length: 5000 }, (_, i) => `m${i}`);
     const before = [...names.slice(0, from), ...names.slice(to + 1)];
     const removals = [

@@ -293,7 +293,7 @@ describe('XINFO', () => {
     expect(progress(server)[1]).toBe(':0');
   });
 
-  it('is right after entries were trimmed between two reads', () => {
+  it('reports the correct entries-read and lag after entries were trimmed between two reads', () => {
     const server = withGroup(5);
     read(server, 'c', '>', 'COUNT', 1);
     server.run('XTRIM', 's', 'MAXLEN', 2);

@@ -95,7 +95,7 @@ describe('XADD and XTRIM', () => {
     expect(effectsOf(server)).toEqual(['XADD s MINID = 9-0 10-0 f v', 'XACK s g 3-0 7-0', 'XACK s h 3-0 7-0']);
   });
 
-  it('do not journal leftovers from a server that ran without a journal', () => {
+  it('journal no XACK left over from a trim on another server that has no journal', () => {
     const without = new InProcess({ journalled: false });
     without.run('XADD', 's', '1-0', 'f', 'v');
     without.run('XGROUP', 'CREATE', 's', 'g', 0);

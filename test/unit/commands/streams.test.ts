@@ -214,7 +214,7 @@ describe('XSETID', () => {
 });
 
 describe('streams among the other types', () => {
-  it('have a type, an encoding, a digest and a size', () => {
+  it('work with TYPE, OBJECT ENCODING, DEBUG DIGEST-VALUE and MEMORY USAGE, and GET gets WRONGTYPE', () => {
     const server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });
     server.run('XADD', 's', '5-3', 'f', 'v', 'g', '12');
     server.run('XADD', 's', '6-3', 'f', 'v2');

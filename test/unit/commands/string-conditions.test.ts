@@ -20,7 +20,7 @@ test('DELIFEQ deletes a key that holds the value', () => {
   expect(run('EXISTS', 'k')).toBe(':0\r\n');
 });
 
-test('DELEX with and without conditions', () => {
+test('DELEX deletes a key only if its IFEQ or IFNE condition holds, and any type without a condition', () => {
   run('MSET', 'a', 'v', 'b', 'v');
   run('SADD', 's', 'v');
   expect(run('DELEX', 'a', 'IFEQ', 'x')).toBe(':0\r\n');

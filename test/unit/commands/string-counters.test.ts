@@ -15,7 +15,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     return server;
   }
 
-  it('INCR, DECR, INCRBY, DECRBY', () => {
+  it('INCR, DECR, INCRBY and DECRBY return the new value, and treat a missing key as 0', () => {
     const server = started();
     expect(server.run('INCR', 'k')).toBe(':1\r\n');
     expect(server.run('DECR', 'k')).toBe(':0\r\n');
@@ -74,7 +74,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     );
   });
 
-  it('INCRBYFLOAT', () => {
+  it('INCRBYFLOAT adds with long double precision, keeps the TTL, and rejects invalid numbers', () => {
     const server = started();
     for (const [by, sum] of [
       ['1', '1'],

@@ -19,7 +19,7 @@ describe.each([
     return server;
   }
 
-  it('MSET and MGET', () => {
+  it('MSET sets all pairs and clears their TTLs, and MGET returns the values in order', () => {
     const server = started();
     const keys = Array.from({ length: 50 }, (_, i) => `key:${i}`);
     server.run('SET', 'key:3', 'old', 'EX', 100);
@@ -42,7 +42,7 @@ describe.each([
     expect(server.run('MSETNX', 'd', '1', 'e')).toBe("-ERR wrong number of arguments for 'msetnx' command\r\n");
   });
 
-  it('LCS', () => {
+  it('LCS returns the longest common subsequence, its length with LEN, or its ranges with IDX', () => {
     const server = started();
     server.run('MSET', 'a', 'ohmytext', 'b', 'mynewtext');
     expect(server.run('LCS', 'a', 'b')).toBe(bulk('mytext'));

@@ -20,7 +20,7 @@ function serverFor(resp: number, options: InProcessOptions = {}): InProcess {
 describe.each([2, 3])('strings in RESP%i', (resp) => {
   const NULL = resp === 2 ? '$-1\r\n' : '_\r\n';
 
-  it('SET and GET', () => {
+  it('GET returns exactly the bytes that SET stored, and nil for a missing key', () => {
     const server = serverFor(resp);
     expect(server.run('GET', 'k')).toBe(NULL);
     for (const value of ['', 'v', 'a\r\nb\0ÿ', '12', 'x'.repeat(5000), 'short again', 'y'.repeat(100_000)]) {
@@ -31,7 +31,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('STRLEN', 'nokey')).toBe(':0\r\n');
   });
 
-  it('SET with conditions', () => {
+  it('SET writes only if NX or XX holds, and returns the old value with GET', () => {
     const server = serverFor(resp);
     expect(server.run('SET', 'k', '1', 'XX')).toBe(NULL);
     expect(server.run('SET', 'k', '1', 'nx')).toBe(OK);
@@ -44,7 +44,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('MGET', 'k', 'new', 'other')).toBe(`*3\r\n${bulk('3')}${bulk('1')}${NULL}`);
   });
 
-  it('SET with IFEQ and IFNE', () => {
+  it('SET writes only if IFEQ or IFNE holds, and rejects conflicting conditions', () => {
     const server = serverFor(resp);
     expect(server.run('SET', 'k', 'b', 'IFEQ', 'a')).toBe(NULL);
     expect(server.run('EXISTS', 'k')).toBe(':0\r\n');
@@ -65,7 +65,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     }
   });
 
-  it('SET with an expiry', () => {
+  it('SET sets the expiry with EX, PX, EXAT or PXAT, keeps it with KEEPTTL, and clears it otherwise', () => {
     const server = serverFor(resp);
     const now = server.nowMs;
     const cases: [string, number, number][] = [
@@ -128,7 +128,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('GET', 'k')).toBe(bulk('v'));
   });
 
-  it('SETNX, SETEX, PSETEX, GETSET', () => {
+  it('SETNX does not overwrite, SETEX and PSETEX set a TTL, and GETSET returns the old value', () => {
     const server = serverFor(resp);
     expect(server.run('SETNX', 'k', '1')).toBe(':1\r\n');
     expect(server.run('SETNX', 'k', '2')).toBe(':0\r\n');
@@ -145,7 +145,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('MGET', 'k', 'new')).toBe(`*2\r\n${bulk('6')}${bulk('7')}`);
   });
 
-  it('GETEX', () => {
+  it('GETEX returns the value and sets or removes its expiry, and rejects invalid options', () => {
     const server = serverFor(resp);
     server.run('SET', 'k', 'v');
     const now = server.nowMs;
@@ -173,7 +173,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('EXISTS', 'k')).toBe(':0\r\n');
   });
 
-  it('GETDEL', () => {
+  it('GETDEL returns the value and deletes the key', () => {
     const server = serverFor(resp);
     server.run('SET', 'k', 'v', 'EX', 100);
     expect(server.run('GETDEL', 'k')).toBe(bulk('v'));
@@ -181,7 +181,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('DBSIZE')).toBe(':0\r\n');
   });
 
-  it('APPEND and SETRANGE', () => {
+  it('APPEND extends a string and keeps its TTL, and SETRANGE overwrites it and pads with zero bytes', () => {
     const server = serverFor(resp);
     expect(server.run('APPEND', 'k', 'ab')).toBe(':2\r\n');
     expect(server.run('APPEND', 'k', '')).toBe(':2\r\n');
@@ -222,7 +222,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.effects()).toEqual(['0 0 SET k v']);
   });
 
-  it('GETRANGE and SUBSTR', () => {
+  it('GETRANGE and SUBSTR clamp their indexes and count negative ones from the end', () => {
     const server = serverFor(resp);
     server.run('SET', 'k', 'Hello');
     for (const [from, to, part] of [

@@ -25,7 +25,7 @@ describe.each([1, 4])('%i shards', (shards) => {
     expect(server.run('GET', 'a')).toBe('$1\r\n2\r\n');
   });
 
-  test('an empty transaction', () => {
+  test('EXEC of an empty transaction returns an empty array', () => {
     expect(transact(new InProcess({ shards }))).toBe('*0\r\n');
   });
 
@@ -36,7 +36,7 @@ describe.each([1, 4])('%i shards', (shards) => {
     expect(server.run('MGET', 'a', 'b')).toBe('*2\r\n$1\r\n1\r\n$1\r\n2\r\n');
   });
 
-  test('multi-key and whole-keyspace commands', () => {
+  test('multi-key and whole-keyspace commands see the earlier writes of their transaction', () => {
     const server = new InProcess({ shards });
     const reply = transact(server, 'MSET a 1 b 2 c 3 d 4', 'DBSIZE', 'RENAME a e', 'MGET a e', 'FLUSHALL', 'DBSIZE');
     expect(reply).toBe('*6\r\n+OK\r\n:4\r\n+OK\r\n*2\r\n$-1\r\n$1\r\n1\r\n+OK\r\n:0\r\n');
@@ -92,7 +92,7 @@ describe('errors while commands are queued', () => {
     expect(server.run('SET', 'a', 'b')).toBe(OK);
   });
 
-  test('outside of MULTI', () => {
+  test('outside of MULTI, EXEC and DISCARD are errors and UNWATCH succeeds', () => {
     const server = new InProcess();
     expect(server.run('EXEC')).toBe('-ERR EXEC without MULTI\r\n');
     expect(server.run('DISCARD')).toBe('-ERR DISCARD without MULTI\r\n');
@@ -148,7 +148,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
     ['the same key of another database', 'a', ['SELECT 1', 'SET a 2'], ['SET a 1'], DONE],
     ['a change inside a transaction', 'a', ['MULTI', 'SET a 2', 'EXEC'], ['SET a 1'], NULL],
     ['MOVE into the database', 'a', ['SELECT 1', 'SET a 2', 'MOVE a 0'], [], NULL],
-  ])('%s', (_, keys, commands, before, outcome) => {
+  ])('EXEC aborts only if a watched key was modified: %s', (_, keys, commands, before, outcome) => {
     expect(raced(keys, commands, before)).toBe(outcome);
   });
 
