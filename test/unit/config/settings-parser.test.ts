@@ -56,7 +56,7 @@ describe('passwords in files', () => {
     [[], { '/p': '\n' }, 'the file is empty'],
     [[], { '/p': 'a\nb\n' }, 'the file contains more than one line'],
     [['--requirepass', 'b'], { '/p': 'a' }, 'requirepass is also set'],
-  ])('the start ends with %j and %j', (args, files, reason) => {
+  ])('startup fails if requirepass-file cannot be applied: options %j, files %j', (args, files, reason) => {
     expect(refusal([...args, '--requirepass-file', '/p'], files)).toBe(
       `'requirepass-file /p' cannot be applied: ${reason}`,
     );
@@ -87,7 +87,7 @@ describe('words', () => {
     expect(splitWords(line)).toEqual(words);
   });
 
-  test('memory sizes', () => {
+  test('memory sizes are parsed with decimal and binary units, and malformed ones are rejected', () => {
     expect(['1', '1b', '1k', '1KB', '2m', '2Mb', '3g', '3gB'].map(parseMemory)).toEqual(
       [1, 1, 1000, 1024, 2e6, 2 ** 21, 3e9, 3 * 2 ** 30].map(BigInt),
     );
@@ -170,7 +170,7 @@ describe('loadSettings', () => {
     expect(shown(['/a'], { '/a': 'port 1' }, 'save')).toBe('3600 1 300 100 60 10000');
   });
 
-  test('includes, globs, depth', () => {
+  test('include loads files and globs in order, and fails for a missing file or too deep nesting', () => {
     const files = {
       '/a': 'port 1\ninclude b.conf\ninclude /etc/d/*.conf\ninclude /none/*.conf',
       '/work/b.conf': 'port 2\ntimeout 2',
@@ -288,13 +288,13 @@ describe('loadSettings', () => {
     );
   });
 
-  test('case-insensitive names, aliases, obsolete names and clamping', () => {
+  test('names are case-insensitive, aliases and obsolete names are accepted, and hz is clamped', () => {
     expect(shown(['/a'], { '/a': 'PORT 12' }, 'port')).toBe('12');
     expect(shown(['/a'], { '/a': 'lua-time-limit 12' }, 'busy-reply-threshold')).toBe('12');
     expect(shown(['/a'], { '/a': 'list-max-ziplist-entries 5\nhz 5000' }, 'hz')).toBe('500');
   });
 
-  test('version and help', () => {
+  test('-v and --version request the version, and -h and --help the help', () => {
     expect([['-v'], ['--version'], ['-h'], ['--help'], ['--port', '1'], []].map(informationWanted)).toEqual([
       'version',
       'version',
@@ -322,7 +322,7 @@ describe('help for beginners', () => {
     ['redis.conf', null],
     ['./a', null],
     ['--port', null],
-  ])('%s as first argument', (name, hint) => {
+  ])('the first argument %s gets a hint only if it looks like a mistaken subcommand', (name, hint) => {
     const refused = unknownSubcommand([name], (path) => path === 'redis');
     if (hint === null) expect(refused).toBe(null);
     else expect(refused).toContain(hint);

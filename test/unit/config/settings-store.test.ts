@@ -146,7 +146,7 @@ describe('SettingsStore', () => {
 });
 
 describe('CONFIG SET and GET', () => {
-  test('all pairs or none', () => {
+  test('SET changes no setting if one of its values is invalid', () => {
     const store = fresh();
     const error = configSet(
       store,
@@ -185,7 +185,7 @@ describe('CONFIG SET and GET', () => {
     expect(applied).toEqual(['timeout=5', 'port=1', 'timeout=0', 'port=6379']);
   });
 
-  test('protected, immutable and loading', () => {
+  test('SET rejects immutable settings, protected ones unless they are enabled, and appendonly during a load', () => {
     const set = (allowed: string, localClient: boolean): string | null =>
       configSet(fresh({ 'enable-protected-configs': allowed }), [['dbfilename', 'x']], context({ localClient }));
     const refused = "ERR CONFIG SET failed (possibly related to argument 'dbfilename') - can't set protected config";
@@ -203,7 +203,7 @@ describe('CONFIG SET and GET', () => {
     );
   });
 
-  test("Skein's own settings", () => {
+  test('SET validates and normalizes shard-appendfsync, and accepts cross-shard in any letter case', () => {
     const store = fresh();
     const set = (value: string): string | null => configSet(store, [['shard-appendfsync', value]], context());
     expect(set('3 Always 0 no')).toBe(null);
@@ -216,7 +216,7 @@ describe('CONFIG SET and GET', () => {
     expect(store.text('cross-shard')).toBe('ring');
   });
 
-  test('names, patterns, aliases, hidden names', () => {
+  test('GET matches names, patterns and aliases in any case, and hidden settings only by their exact name', () => {
     const names = (...patterns: string[]): string[] => configGet(fresh(), patterns, globMatch).map(([name]) => name);
     expect(names('PORT', 'port', 'nonsense')).toEqual(['PORT']);
     expect(names('*lua-TIME*', 'busy-reply-threshold')).toEqual(['lua-time-limit', 'busy-reply-threshold']);
