@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { IpcConnection } from '../../../src/embedded/join/ipc-connection.ts';
 import { ReplySplitter } from '../../../src/resp/reply-splitter.ts';
 
-test('a wire that cannot allocate memory for a reply closes and notifies its listener', () => {
+test('an IPC connection that cannot allocate memory for a reply closes and notifies its listener', () => {
   // Like a stream of ServerLink, this stream emits no 'close' event after its own destroy().
   const stream = new PassThrough({ emitClose: false });
   const closedAtChange: boolean[] = [];

@@ -12,7 +12,7 @@ test('a port that is taken is replaced by a free one, as in redis-memory-server'
   expect(await start({ instance: { port: taken } })).not.toBe(taken);
 });
 
-test('it starts when it is needed, and again after a stop', async () => {
+test('RedisMemoryServer starts on demand, rejects a second start, and can start again after a stop', async () => {
   const server = await RedisMemoryServer.create();
   onTestFinished(async () => void (await server.stop()));
   expect(server.getInstanceInfo()).toBe(false);

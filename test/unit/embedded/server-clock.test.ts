@@ -70,13 +70,13 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect(await reply).toEqual(['jobs', 'a']);
   });
 
-  test('a timeout that a step has brought near comes after the rest of its time', async () => {
+  test('a blocked command times out after its remaining time when the clock is advanced', async () => {
     const { reply } = await block(3600.05);
     await server.clock.advance(3_600_000);
     expect(await reply).toBe(null);
   });
 
-  test.each([5, DAY_MS])('a step back by %i ms revives nothing, and new lifetimes are exact', async (ms) => {
+  test.each([5, DAY_MS])('going back by %i ms restores no expired key, and new expiry times are exact', async (ms) => {
     vi.useFakeTimers();
     await client.set('old', 'v', 'PX', 1);
     vi.advanceTimersByTime(ms);
@@ -117,7 +117,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect(await client.get('k')).toBe(null);
   });
 
-  test('refuses what is no time', async () => {
+  test('rejects an infinite, invalid or negative time, and an unknown clock option', async () => {
     const refusal = { code: 'SKEIN_OUT_OF_RANGE' };
     await expect(server.clock.advance(Number.POSITIVE_INFINITY)).rejects.toMatchObject(refusal);
     await expect(server.clock.set(new Date('never'))).rejects.toMatchObject(refusal);
@@ -126,7 +126,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
   });
 });
 
-test('without the option, fake timers do not move the clock', async () => {
+test("without clock: 'fake-timers', fake timers do not move the clock", async () => {
   await using server = await createServer();
   vi.useFakeTimers({ now: YEAR_2001 });
   const nowMs = server.clock.now();
@@ -134,7 +134,7 @@ test('without the option, fake timers do not move the clock', async () => {
   expect(nowMs).toBeGreaterThan(YEAR_2001 + DAY_MS);
 });
 
-test('with the option, clients in the thread have their replies before the event loop turns', async () => {
+test("with clock: 'fake-timers', in-process clients get their replies before the next event loop turn", async () => {
   await using server = await createServer({ clock: 'fake-timers' });
   const client = new Redis({ ...ioredisOptions(server), retryStrategy: null });
   await client.ping();
@@ -142,7 +142,7 @@ test('with the option, clients in the thread have their replies before the event
   expect(await Promise.race([work(), new Promise(setImmediate)])).toEqual([1, 2, 3]);
 });
 
-test('with the option, the event loop turns while a graph of vectors is built', async () => {
+test("with clock: 'fake-timers', building an HNSW graph does not block the event loop", async () => {
   await using server = await createServer({ clock: 'fake-timers' });
   for (let i = 0; i < 1500; i++)
     server.db.vadd('v', `${i}`, { values: Array.from({ length: 8 }, Math.random), ef: 16 });
@@ -154,7 +154,7 @@ test('with the option, the event loop turns while a graph of vectors is built', 
   expect(backlogs.size).toBeGreaterThan(5);
 });
 
-test('a stand-in for the class Date changes neither the log nor the dates of queries', async () => {
+test('replacing the global Date class affects neither log timestamps nor timefmt in queries', async () => {
   const lines: string[] = [];
   await using server = await createServer({ 'enable-debug-command': 'yes', log: (line) => lines.push(line) });
   await server.clock.freeze(YEAR_2001 + 9 * DAY_MS);
@@ -169,7 +169,7 @@ test('a stand-in for the class Date changes neither the log nor the dates of que
   expect(inspect(rows, { depth: null })).toContain('2001-01-01T00:00:00Z');
 });
 
-test('a second reader has the time of the writer, and keeps the old one during a write', () => {
+test('a SharedClock reader sees the time of the writer, and the previous time during a write', () => {
   const writer = new SharedClock();
   const reader = new SharedClock(writer.memory);
   writer.write(YEAR_2001, true, true);

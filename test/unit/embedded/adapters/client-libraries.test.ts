@@ -68,7 +68,7 @@ test.each([
 
 // On Windows the socket is a named pipe, which has no directory and no file mode.
 test.skipIf(process.platform === 'win32')(
-  'the socket for node-redis is private, and goes with its server',
+  'the socket directory for node-redis has mode 0700, and is removed when the server closes',
   async () => {
     const other = await createServer({ port: false });
     const directory = dirname((await nodeRedisOptions(other)).socket.path);
@@ -82,7 +82,7 @@ test.skipIf(process.platform === 'win32')(
 test.each<[string, (ms: number) => unknown]>([
   ['setSystemTime', (ms) => vi.setSystemTime(Date.now() + ms)],
   ['advanceTimersByTime', (ms) => vi.advanceTimersByTime(ms)],
-])('a delayed job of BullMQ comes due with %s', async (_, advance) => {
+])('a delayed BullMQ job runs when %s advances the fake clock to its due time', async (_, advance) => {
   vi.useFakeTimers();
   const connection = ioredisOptions(server);
   const errors: Error[] = [];

@@ -40,7 +40,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
   });
   afterAll(() => server.close());
 
-  test('answers all commands before the end, also those that are cut anywhere', async () => {
+  test('replies to all commands before the stream ends, even if they arrive byte by byte', async () => {
     const stream = open();
     for (const byte of Buffer.from(frame('SET', 'k', 'v') + frame('GET', 'k'))) stream.write(Buffer.of(byte));
     stream.end('PING\r\n');
@@ -64,7 +64,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     expect((await readAll(stream)).endsWith(':100\r\n')).toBe(true);
   });
 
-  test('holds back the writes of a client whose commands wait', async () => {
+  test('applies backpressure to a client whose commands are paused', async () => {
     await ask(admin, 'CLIENT', 'PAUSE', '1000000', 'WRITE');
     const stream = open().resume();
     let isWritten = false;
@@ -93,7 +93,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     await closed;
   });
 
-  test('blocks, and takes no element after it was destroyed', async () => {
+  test('supports BLPOP, and a destroyed stream pops no element', async () => {
     const [gone, waiting] = [open(), open()];
     gone.write(frame('BLPOP', 'jobs', '0'));
     await until(/blocked_clients:1/, 'INFO', 'clients');
@@ -129,14 +129,14 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
   // If the server runs on the application's thread, an endless script blocks that thread, so no client could send
   // SCRIPT KILL.
   if (options.ownThread)
-    test('brings SCRIPT KILL to a script that does not end', async () => {
+    test('delivers SCRIPT KILL while a script is in an infinite loop', async () => {
       await ask(admin, 'CONFIG', 'SET', 'busy-reply-threshold', '10');
       const reply = ask(open(), 'EVAL', 'while true do end', '0');
       await until(/^\+OK/, 'SCRIPT', 'KILL');
       expect(await reply).toMatch(/killed/);
     });
 
-  test('ends with its server, which then opens no more', async () => {
+  test('closes when the server closes, after which connect() throws', async () => {
     const other = await createServer(options);
     const stream = other.connect();
     await ask(stream, 'PING');

@@ -345,7 +345,7 @@ test('with enableOfflineQueue: false a client that has lost its connection refus
   redis.disconnect();
 });
 
-test('every way to a client leads to the mock', async () => {
+test('every constructor and factory of the module creates a client with the same mock data', async () => {
   const { Redis, default: Default } = SkeinMock as unknown as Record<string, Mock>;
   const first = new SkeinMock({ data: { k: 'v' } });
   const clients = [
@@ -393,6 +393,6 @@ test('a duplicate of a cluster is a cluster', () => {
   for (const client of [cluster, duplicate, ...duplicate.nodes()]) client.disconnect();
 });
 
-test('SHUTDOWN is sent once', async () => {
+test('shutdown() rejects with "Connection is closed."', async () => {
   await expect(new SkeinMock(7002).shutdown()).rejects.toThrow('Connection is closed.');
 });

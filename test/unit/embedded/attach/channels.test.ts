@@ -31,7 +31,7 @@ function echoingPair() {
 
 const STEP = fc.tuple(fc.constantFrom('open', 'send', 'send', 'close', 'client', 'server'), fc.nat(), fc.nat(3000));
 
-test('each channel delivers its own bytes in order, whatever the sizes, the closes and the turns of the two ends are', () => {
+test('each channel delivers its own bytes in order, for any interleaving of sends, closes and polls', () => {
   fc.assert(
     fc.property(fc.array(STEP, { maxLength: 80, size: 'max' }), (steps) => {
       const { client, server, served } = echoingPair();

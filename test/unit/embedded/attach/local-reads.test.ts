@@ -107,7 +107,7 @@ test('no local read changes a byte of the server, and each gives the reply of th
   expect(commands.map(({ ownName }) => String(ownName)).filter((name) => !answered.has(name))).toEqual([]);
 });
 
-test('that check sees the smallest changes that reads of the server make', async () => {
+test('the memory checksums detect an LFU update by the server, and stay the same after a local read', async () => {
   const { server, db, read, checksums } = await start({ 'maxmemory-policy': 'allkeys-lfu' });
   await server.clock.freeze();
   db.set('key', 'value');
@@ -140,7 +140,7 @@ test('what has expired is never read, and never removed', async () => {
   expect(db.dbsize()).toBe(2);
 });
 
-test('a change that is not durable yet is left to the server, and other keys are not', async () => {
+test('a read of a change that is not durable yet falls back to the server, and other reads stay local', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-local-reads-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
@@ -173,7 +173,7 @@ test('reads wait at the server while all commands are paused, but not while only
   expect(read('GET', 'key')).toBe(LEFT_TO_SERVER);
 });
 
-test('a reply over the limit is left to the server', async () => {
+test('a read whose reply exceeds the output buffer limit falls back to the server', async () => {
   const { db, read } = await start({ 'client-output-buffer-limit': 'normal 1mb 0 0' });
   db.sadd('set', 'member');
   expect(read('SRANDMEMBER', 'set', '-1000000')).toBe(LEFT_TO_SERVER);

@@ -40,7 +40,7 @@ async function start(options: ServerOptions = {}) {
 
 const all = (value: unknown): unknown[] => KEYS.map(() => value);
 
-test('its calls and errors are counted', async () => {
+test('synchronous calls and their errors are counted in INFO', async () => {
   const { db, pushAll } = await start();
   db.mset(KEYS.slice(0, 10).map((key) => [key, 'text'] as const));
   db.call('CONFIG', 'RESETSTAT');
@@ -62,7 +62,7 @@ async function getOften(db: Db, key: string): Promise<unknown[]> {
   return KEYS.map(() => db.get(key));
 }
 
-test('GET without its handler gives the same values', async () => {
+test('the GET fast path returns the stored value, null for a missing key, and WRONGTYPE for a list', async () => {
   const { db } = await start();
   for (const value of ['', '12', 'text', 'größer 😀', 'x'.repeat(16_384), 'x'.repeat(100_000)]) {
     db.set('key', value);
@@ -76,7 +76,7 @@ test('GET without its handler gives the same values', async () => {
   for (const _ of KEYS) expect(() => db.get('list')).toThrow('WRONGTYPE');
 });
 
-test('GET without its handler is counted, uses its key, and shows no expired value', async () => {
+test('the GET fast path updates the stats and the idle time, and returns no expired value', async () => {
   const { server, db } = await start({ 'enable-debug-command': 'yes' });
   await server.clock.freeze();
   await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
@@ -101,7 +101,7 @@ test('a slow call is in the slow log', async () => {
   expect(entries.map((entry) => String(entry[3]))).toEqual(['HGETALL,key', 'GET,key']);
 });
 
-test('a replica hears of a key that a read has found expired', async () => {
+test('the deletion of a key that a read finds expired is propagated to a replica', async () => {
   const { server, db } = await start({ 'repl-diskless-sync-delay': 0, 'enable-debug-command': 'yes' });
   await using replica = await createServer({ replicaof: server.url, port: false });
   await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
@@ -113,7 +113,7 @@ test('a replica hears of a key that a read has found expired', async () => {
   await waitUntil('the replica has lost the key', () => replica.db.dbsize() === 0);
 });
 
-test('fields whose names look alike keep them', async () => {
+test('HGETALL returns the right field names when they differ in one byte or are not ASCII', async () => {
   const { db } = await start();
   const fields = { '': '0', abc: '1', axc: '2', é: '3', a: '4', ['n'.repeat(40)]: '5' };
   db.hset('hash', fields);
@@ -121,7 +121,7 @@ test('fields whose names look alike keep them', async () => {
   for (let i = 0; i < 2; i++) expect([db.hgetall('hash'), db.hgetall('bytes')]).toEqual([fields, { '\ufffd': 'x' }]);
 });
 
-test('a slow batch of a client makes the server time every call, but not for ever', async () => {
+test('after a slow batch the server times every call, and stops doing so within ten seconds', async () => {
   const { server, db } = await start();
   const { timing } = server['running'];
   timing.openSegment(0, server['embeddedHost'].clock.uptimeMs() - 1000);
@@ -146,7 +146,7 @@ test('a monitor and a subscriber of events miss no call', async () => {
   for (const key of KEYS) expect((await events.next()).value.message).toBe(key);
 });
 
-test('each call serves a blocked client, and ends a watch', async () => {
+test('each synchronous write serves a blocked client and invalidates WATCH', async () => {
   const { db } = await start();
   for (const key of KEYS.slice(0, 20)) {
     const popped = db.async.blpop(key, 0);
@@ -169,7 +169,7 @@ test('a pause and maxmemory refuse each call', async () => {
   expect([pushAll(), db.exists('long')]).toEqual([all(1), 0]);
 });
 
-test('a changed setting holds for the very next call', async () => {
+test('CONFIG SET takes effect for the next synchronous call', async () => {
   const { server, db } = await start();
   // Freeze the clock, because calls also check for changed settings whenever the time has advanced.
   await server.clock.freeze();
@@ -183,7 +183,7 @@ test('a changed setting holds for the very next call', async () => {
   }
 });
 
-test('a replica that comes later gets each call', async () => {
+test('a replica that connects after startup receives the synchronous writes', async () => {
   const { server, db, pushAll } = await start({ 'repl-diskless-sync-delay': 0 });
   await using replica = await createServer({ replicaof: server.url, port: false });
   pushAll();
@@ -206,7 +206,7 @@ test('a journal that is switched on later has each call when it returns', async 
   }
 });
 
-test('beside a journal, GET goes the short way only when all that it could show is stored', async () => {
+test('with a journal, GET returns a pending write only after it is written, or synced under always', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-quiet-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   for (const appendfsync of ['everysec', 'always'] as const) {

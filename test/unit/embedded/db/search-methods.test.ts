@@ -56,7 +56,7 @@ test('queries use dialect 2 unless the call names another', () => {
   expect(db.ftAggregate('shoes', query, [['LOAD', 1, '@name']]).results).toEqual([]);
 });
 
-test('ftHybrid, highlighting and suggestions', () => {
+test('ftHybrid, ftSearch with highlight, and ftSugget return structured results', () => {
   const options = { knn: [2, 'K', 1], textScoreAs: 't', vectorScoreAs: 'v', scorer: 'DISMAX' };
   expectResult(db.ftHybrid('shoes', 'red', '@look', blobOf([1, 0]), [['LOAD', 1, '@name']], options), {
     total: 2,

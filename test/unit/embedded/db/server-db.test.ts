@@ -85,7 +85,7 @@ describe('values', () => {
     expect(db.dbsize()).toBe(0);
   });
 
-  test('the code of an error that has none is ERR, and not its first word', async () => {
+  test('an error without an upper-case prefix has the code ERR, not its first word', async () => {
     const { db } = await start({ port: false });
     const codes = {
       'MY_CODE2 text': 'MY_CODE2',
@@ -99,7 +99,7 @@ describe('values', () => {
       );
   });
 
-  test('lists can be long, and iterators find all of them', async () => {
+  test('methods accept and return 200,000 members, and scan iterators yield all of them', async () => {
     const { db } = await start({ port: false });
     const members = Array.from({ length: 200_000 }, (_, i) => `m${i}`);
     expect(db.sadd('s', members)).toBe(members.length);
@@ -124,7 +124,7 @@ describe('values', () => {
 });
 
 describe('limits', () => {
-  test('one character that is not ASCII is found at each position', async () => {
+  test('an invalid UTF-8 byte is decoded as U+FFFD at any position of a string', async () => {
     const { db } = await start({ port: false });
     for (let before = 0; before < 9; before++)
       for (let after = 0; after < 9; after++) {
@@ -134,7 +134,7 @@ describe('limits', () => {
       }
   });
 
-  test('a reply has the bound of any client', async () => {
+  test('a reply above client-output-buffer-limit throws, and later calls still work', async () => {
     const { db } = await start({ port: false, 'client-output-buffer-limit': 'normal 1mb 0 0' });
     db.set('long', 'x'.repeat(200_000));
     const keys = new Array<string>(100).fill('long');
@@ -157,7 +157,7 @@ describe('limits', () => {
     }
   });
 
-  test('the last call that the stack allows can work on the deepest document', async () => {
+  test('JSON commands handle a document of maximum depth when the call stack is nearly exhausted', async () => {
     const { db } = await start({ port: false });
     const deep = `${'{"a":'.repeat(126)}1${`,"b":"${'x'.repeat(3000)}"}`.repeat(126)}`;
     const atStackEnd = (call: () => unknown): unknown => {
@@ -174,7 +174,7 @@ describe('limits', () => {
     expect(atStackEnd(() => db.del('j', 'copy'))).toBe(2);
   });
 
-  test.each([false, true])('a request that is too large fails no other, with ownThread: %s', async (ownThread) => {
+  test.each([false, true])('an oversized request fails and others still succeed, ownThread: %s', async (ownThread) => {
     const { db } = await start({ port: false, ownThread, 'proto-max-bulk-len': '1mb' });
     const long = Buffer.alloc(2 ** 20 + 1);
     const tooLarge = withCode('SKEIN_OUT_OF_RANGE');
@@ -228,7 +228,7 @@ describe('transactions', () => {
     expect(db.get('k')).toBe('v');
   });
 
-  test('watch notices changes, and ends with its function', async () => {
+  test('watch aborts exec if the key changes, and its transaction is invalid after the callback returns', async () => {
     const { db } = await start({ port: false });
     expect(db.watch('k', (multi) => db.set('k', 1) && multi.incr('k').exec())).toBe(null);
     expect(db.watch(['k'], (multi) => multi.incr('k').exec())).toEqual([2]);
@@ -240,7 +240,7 @@ describe('transactions', () => {
   });
 });
 
-describe('it is the same server', () => {
+describe('integration with the rest of the server', () => {
   test('blocked clients, WATCH, tracking, MONITOR, keyspace events and statistics see a call', async () => {
     const { db, port } = await start({ 'notify-keyspace-events': 'KA' });
     const [blocked, watcher, monitor] = await Promise.all([3, 3, 3].map(() => RespClient.connect(port, 3)));
@@ -267,7 +267,7 @@ describe('it is the same server', () => {
     expect(db.call('INFO', 'commandstats')).toContain('cmdstat_rpush:calls=1,');
   });
 
-  test('passwords and ACL rules do not bind the program, and CLIENT KILL does it no harm', async () => {
+  test('requirepass, ACL rules and CLIENT KILL do not affect calls through db', async () => {
     const { db, port } = await start({ requirepass: 'secret' });
     const client = await RespClient.connect(port);
     await db.async.set('k', 1);
@@ -354,7 +354,7 @@ describe('without a turn of the event loop', () => {
     await holder.terminate();
   });
 
-  test('a long RESTORE, which is read in steps, ends', async () => {
+  test('a synchronous RESTORE of a large payload, which is loaded in steps, completes', async () => {
     const { db } = await start({ port: false });
     db.sadd(
       's',
@@ -364,7 +364,7 @@ describe('without a turn of the event loop', () => {
     expect(db.scard('copy')).toBe(100_000);
   });
 
-  test('a command in steps may take longer than a call may wait', async () => {
+  test('a command that runs in steps is not aborted by the wait timeout of synchronous calls', async () => {
     const server = await start({ port: false });
     const { db } = server;
     for (let i = 0; i < 1000; i++) db.hset(`item:${i}`, 'n', i);
@@ -379,8 +379,8 @@ describe('without a turn of the event loop', () => {
   });
 });
 
-describe('what has to wait', () => {
-  test('appendfsync always: a synchronous write returns when it is durable, and a read shows only what is', async () => {
+describe('calls that have to wait', () => {
+  test('appendfsync always: synchronous writes and reads return only when their data is durable', async () => {
     // With a journal, createServer would return a handle that gives no access to the worker.
     const server = await startInThisThread({ port: false, dir: directory(), appendonly: true, appendfsync: 'always' });
     servers.push(server);
@@ -417,7 +417,7 @@ describe('what has to wait', () => {
     await waitUntil('a write that has not waited for a sync', isUnsynced);
   });
 
-  test('a pause refuses synchronous calls for good, and delays promises, flush and restore', async () => {
+  test('during a pause, synchronous writes throw and never run, and promises, flush and restore wait', async () => {
     const server = await start({ port: false });
     const { db } = server;
     db.set('k', 'kept');
@@ -441,7 +441,7 @@ describe('what has to wait', () => {
     }
   });
 
-  test('a blocking command holds up no other, and an abort takes it back', async () => {
+  test('a blocking command throws if synchronous; otherwise it delays no other call and can be aborted', async () => {
     const { db } = await start({ port: false });
     expect(() => db.call('BLPOP', 'list', 0)).toThrow(withCode('SKEIN_MUST_WAIT'));
     expect(() => db.xread('s', '$', { block: 0 })).toThrow(withCode('SKEIN_MUST_WAIT'));
@@ -459,7 +459,7 @@ describe('what has to wait', () => {
     expect([await aborted, await served]).toEqual(['enough', { key: 'list', element: 'x' }]);
   });
 
-  test('a subscription ends with its loop, its signal or the server', async () => {
+  test('a subscription ends when its loop exits, its signal aborts or the server closes', async () => {
     const server = await start({ port: false });
     const { db } = server;
     const controller = new AbortController();
@@ -475,7 +475,7 @@ describe('what has to wait', () => {
     await expect(Array.fromAsync(last)).rejects.toEqual(withCode('SKEIN_SERVER_CLOSED'));
   });
 
-  test('the log may use the database, also about a slow script', async () => {
+  test('the log callback can call the database, even for a line that a slow script logs', async () => {
     const seen: unknown[] = [];
     let db: Db | undefined;
     const log = (): void => void seen.push(db?.incr('lines'));

@@ -84,7 +84,7 @@ test('random commands leave no trace after a rollback, and reach replica and jou
   expect(await digestOf(restarted.db)).toBe(digest);
 });
 
-test('the other ways into the server wait for the end of a transaction, or throw', async () => {
+test('during a transaction, a connection waits, and share() and flush() fail', async () => {
   await using server = await createServer({ port: false });
   const { db } = server;
   const client = server.connect();

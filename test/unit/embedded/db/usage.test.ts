@@ -52,7 +52,7 @@ test.each([
   ["db.subscribe('c', fn)", 'Use db.async.subscribe(channels)'],
   ['db.pipeline()', 'Use db.multi()'],
   ["db.configGet('maxmemory')", "Use db.call('CONFIG', 'GET', ...args)"],
-])('%s', async (call, advice) => {
+])('%s is rejected with a hint at the correct usage', async (call, advice) => {
   await expect(run(call)).rejects.toMatchObject({
     code: 'SKEIN_INVALID_ARGUMENT',
     message: expect.stringContaining(advice),

@@ -181,7 +181,7 @@ test('results have the shapes of node-redis', async () => {
   await client.close();
 });
 
-test('a place has its details as numbers', () => {
+test('geosearch returns distance, hash and coordinates as numbers', () => {
   db.geoadd('g', 10, 50, 'a');
   const details = { withcoord: true, withdist: true, withhash: true } as const;
   const coordinates = { longitude: expect.closeTo(10), latitude: expect.closeTo(50) };
@@ -218,7 +218,7 @@ test.each([[NAMES], [['b', '10', 'a']], [BYTES]])(
   },
 );
 
-test('a score and its member cannot be mixed up', () => {
+test('zadd accepts each unambiguous form of score and member, and rejects the ambiguous ones', () => {
   db.zadd('z', new Map([['1', 10]]));
   db.zadd('z', { value: '2', score: 20 });
   db.zadd('z', 30, 3);
@@ -230,7 +230,7 @@ test('a score and its member cannot be mixed up', () => {
   expect(() => db.zadd('z', { value: '4', score: '40' } as never)).toThrow(INVALID);
 });
 
-test('a number of keys, as other clients take it, does not become the key of a script', () => {
+test('script methods reject a numkeys argument instead of treating it as a key', () => {
   const script = 'return {KEYS[1], ARGV[1]}';
   expect(() => db.eval(script, 1, 'k')).toThrow(INVALID);
   expect(() => db.evalshaRo(db.scriptLoad(script), 1, ['k'])).toThrow(INVALID);
@@ -255,7 +255,7 @@ test('integers are numbers, and none is rounded', async () => {
   expect([db.zincrby('z', 2 ** 60, 'a'), db.zrange('z', 2 ** 60, 1e300, { byscore: true })]).toEqual([2 ** 60, ['a']]);
 });
 
-test('hset takes an interface, but only one of values', () => {
+test('hset accepts an object typed by an interface, and rejects arrays', () => {
   interface User {
     name: string;
     age?: number;
@@ -322,7 +322,7 @@ test('streams are trimmed by maxlen and minid', () => {
   expect(() => db.xadd('x', '*', { i: 1 }, { approximately: true })).toThrow(INVALID);
 });
 
-test('an empty list does nothing, in each form', async () => {
+test('del and mget with an empty list return 0 and [], also asynchronously and in a transaction', async () => {
   expect([db.del([]), db.del(...[]), db.mget([]), db.hmget('h', new Set<string>())]).toEqual([0, 0, [], []]);
   expect([await db.async.del([]), await db.async.mget([])]).toEqual([0, []]);
   for (const multi of [db.multi(), db.async.multi()])
