@@ -27,7 +27,7 @@ describe('the description of a user', () => {
     [['+select|0', '+select|1'], 'off sanitize-payload resetchannels -@all +select|0 +select|1'],
     [['(+set', '~x', '&y)'], 'off sanitize-payload resetchannels -@all (~x resetchannels &y -@all +set)'],
     [['(+set)', 'clearselectors', 'allkeys', 'resetkeys'], 'off sanitize-payload resetchannels -@all'],
-  ])('%j', (rules, text) => {
+  ])('after the rules %j has the canonical form, and round-trips', (rules, text) => {
     const user = userWith(...rules);
     expect(user.text).toBe(text);
     const copy = new User('copy', 2, catalog, true);
@@ -65,7 +65,7 @@ test('the error names an unmatched parenthesis', () => {
   );
 });
 
-test('passwords', () => {
+test('a user accepts exactly its current passwords, any after nopass, and none after resetpass', () => {
   const accepts = (user: User, password: string) => user.acceptsPassword(Buffer.from(password));
   const user = userWith('>one', '>two');
   expect(['one', 'two', 'three', ''].map((password) => accepts(user, password))).toEqual([true, true, false, false]);

@@ -17,7 +17,7 @@ import { InProcess } from '../../commands/in-process.ts';
 const MIB = 2 ** 20;
 
 describe('a budget', () => {
-  test('allows more work for each value only once, and anew in each step', () => {
+  test('raises the work limit only once per value, and resets the limit in each step', () => {
     const budget = new Budget('steps', NO_SHARD_LIMITS);
     for (const id of [1, 2, 1, 2, 1, 2]) budget.allowFor(id, 100_000);
     budget.spend(2 * FREE_WORK);
@@ -27,7 +27,7 @@ describe('a budget', () => {
     expect(() => budget.spend(FREE_WORK / 2)).toThrow(TOO_MUCH_WORK);
   });
 
-  test('shares its heap with the other commands in steps', () => {
+  test('shares one heap limit among all commands that run in steps', () => {
     const [first, second] = [new Budget('steps', NO_SHARD_LIMITS), new Budget('steps', NO_SHARD_LIMITS)];
     expect(() => first.hold(HEAP_SHARE.request)).toThrow(TOO_MUCH_HEAP);
     first.hold(HEAP_SHARE.request * 0.6);
@@ -37,7 +37,7 @@ describe('a budget', () => {
     second.releaseTo(0);
   });
 
-  test('gives work for everybody limits of its own, but not without end', () => {
+  test('runWithOwnBudget has separate work and heap limits, and throws after too much such work in one step', () => {
     const budget = new Budget('onePiece', NO_SHARD_LIMITS);
     budget.hold(HEAP_SHARE.request);
     const useAll = (own: Budget): void => {
@@ -51,7 +51,7 @@ describe('a budget', () => {
     expect(() => budget.runWithOwnBudget(useAll)).toThrow(TOO_MUCH_WORK);
   });
 
-  test('refuses a record only if the heap is too small', () => {
+  test('applies only the heap limit to a replayed record', () => {
     const budget = new Budget('record', { maxBytesOf: () => 1, roomFor: () => 'none' }, 0, 1);
     budget.spend(2 ** 50);
     budget.hold(2 * HEAP_SHARE.request);
@@ -93,7 +93,7 @@ describe('a value that can never fit', () => {
     expect(server.run('SETRANGE', 'k', 5 * MIB, 'a')).toBe(`:${5 * MIB + 1}\r\n`);
   });
 
-  test('does not come under a rule by another name or in a short payload, but many short arguments may', () => {
+  test('is refused from COPY, RENAME, MOVE and RESTORE under a memory rule, but a long PFADD is accepted', () => {
     const server = new InProcess({ shards: 2 });
     server.run('CONFIG', 'SET', 'memory-rule', 'k* 1mb allkeys-lru db:1 1mb allkeys-lru');
     countByRules(server.access, `k* ${MIB} allkeys-lru db:1 ${MIB} allkeys-lru`);
@@ -115,7 +115,7 @@ describe('a value that can never fit', () => {
     expect(server.run('PFADD', 'k', ...Array(2000).fill('a'.repeat(1000)))).toBe(':1\r\n');
   });
 
-  test('may be the next layer of a Bloom filter, which then keeps its items', () => {
+  test('is refused if it is the next layer of a Bloom filter, and the filter keeps its items', () => {
     const server = new InProcess();
     LIMITS['maxmemory'](server);
     server.run('BF.RESERVE', 'k', 0.01, 1000, 'EXPANSION', 32_768);
@@ -145,7 +145,7 @@ describe('a reply that is built outside the reply buffer', () => {
     expect(work()).toBeLessThan(5 * MIB);
   });
 
-  test('does not keep a write from running', () => {
+  test('does not prevent a write from taking effect when it exceeds the limit', () => {
     const { server } = setUp();
     server.run('JSON.ARRPOP', 'j', '$[*]');
     expect(server.run('JSON.GET', 'j')).toMatch('[[],[],[],[]]');
@@ -157,7 +157,7 @@ describe('a reply that is built outside the reply buffer', () => {
   });
 });
 
-test('one long element does not make the copy of a collection seem too large', () => {
+test('COPY of a collection with one long element is not refused as too large', () => {
   const server = new InProcess({ arenaBytes: 2 ** 28 });
   server.run('ZADD', 'z', 0, 'a'.repeat(MIB), ...Array.from({ length: 3000 }, (_, i) => [1, i]).flat());
   expect(server.run('COPY', 'z', 'copy')).toBe(':1\r\n');

@@ -33,7 +33,7 @@ test.each([
   expect(worker.executor.ctx.counters[COUNTER.forwardedCommands]).toBe(shard);
 });
 
-test('the time counts only while the latch is the reason, and not the journal', () => {
+test('time spent waiting for a full journal does not count as latch wait time', () => {
   const { rig, worker, client, pollAfter, waitedMs } = twoWorkers();
   rig.outside.latches[0].tryAcquire();
   worker.send(client, 'INCR', rig.keyOf(0));

@@ -72,7 +72,7 @@ test.each([string, set])('COPY %s in a transaction gets OOM while the journal ha
   expect(copy()).toBe('*1\r\n:1\r\n');
 });
 
-test('JSON.SET asks for the length that its numbers have after FPHA', () => {
+test('JSON.SET reserves journal memory for the length that its numbers have after FPHA conversion', () => {
   limitJournals(Infinity);
   send('DEL', near);
   const numbers = `[${new Array(70_000).fill('1e15')}]`;
@@ -84,7 +84,7 @@ test('JSON.SET asks for the length that its numbers have after FPHA', () => {
   expect(setNumbers()).toBe('*1\r\n+OK\r\n');
 });
 
-test.each([['SET'], ['SETNX']])('%s gives back the blocks that the journal has held for it', (name) => {
+test.each([['SET'], ['SETNX']])('%s releases the journal blocks that were reserved for it', (name) => {
   limitJournals(Infinity);
   let releases = 0;
   const journal = Object.assign(rig.journals[0], { holdsBlocks: true, releaseHeld: () => releases++ });
@@ -93,7 +93,7 @@ test.each([['SET'], ['SETNX']])('%s gives back the blocks that the journal has h
   expect(releases).toBe(1);
 });
 
-test('a long MSET asks each journal only for the pairs of its shard', () => {
+test('a long MSET reserves memory in each journal only for the pairs of that shard', () => {
   const asked = limitJournals(Infinity);
   send('MSET', near, long(0), far, 'v');
   expect(asked.map((bytes) => Math.round(bytes / MIB))).toEqual([3, 1]);

@@ -102,8 +102,8 @@ function acquisitions(pipelines: Pipelines, commands: readonly Command[]): strin
   return seen.trim();
 }
 
-describe('a hold', () => {
-  test('has all shards of its commands, and shares them if enough reads come first', () => {
+describe('one latch acquisition of a pipeline batch', () => {
+  test('covers all shards of its commands, and is in shared mode if at least eight reads come first', () => {
     const pipelines = new Pipelines({ shards: 2 });
     expect(acquisitions(pipelines, zigzag('INCR', 64))).toBe('xx xx');
     expect(acquisitions(pipelines, zigzag('GET', 64))).toBe('ss ss');
@@ -124,13 +124,13 @@ describe('a hold', () => {
     expect(server.run('SET', LEFT, '0')).toBe('+OK\r\n');
   }
 
-  test('stays wide behind one other thread', () => {
+  test('still covers several shards after waiting for a single other thread', () => {
     const pipelines = new Pipelines({ shards: 2 });
     waitBehind(pipelines, [10, 10, 10]);
     expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('xx');
   });
 
-  test('narrows for writes behind a queue of threads, and widens again', () => {
+  test('covers one shard for writes after waiting for several threads, and later several shards again', () => {
     const pipelines = new Pipelines({ shards: 2 });
     waitBehind(pipelines, [10, 11]);
     expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('x x x x');
@@ -138,7 +138,7 @@ describe('a hold', () => {
     expect(acquisitions(pipelines, zigzag('INCR', BATCHES_PER_INCREASE))).toMatch(/^(x )+xx$/);
   });
 
-  test('goes on with latches of its own from a key that has expired', () => {
+  test('switches from shared to exclusive mode when a read finds an expired key', () => {
     const pipelines = new Pipelines({ shards: 2 });
     pipelines.server.run('SET', RIGHT, 'x', 'PX', '1');
     pipelines.server.nowMs += 2;
@@ -383,7 +383,7 @@ describe('commands under one latch', () => {
   });
 });
 
-test('INFO counts the commands of holds, and nothing that takes no latch', () => {
+test('INFO counts latch acquisitions and their commands, but no command that takes no latch', () => {
   const pipelines = new Pipelines({ shards: 2 });
   const { server } = pipelines;
   const counts = () => [...server.run('INFO', 'stats').matchAll(/^latch_(?:holds|comm\w+):(.*)/gm)].map(([, n]) => n);

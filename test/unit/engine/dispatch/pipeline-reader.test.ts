@@ -148,7 +148,7 @@ test('the key of an expected command is prefetched, whatever bytes were expected
   add.mockRestore();
 });
 
-test('a command that was parsed before its turn is used once, for its own bytes, and only in that turn', () => {
+test('a command that was parsed ahead is reused once, only for the same bytes and in the same turn', () => {
   const look = new PipelineReader(new InProcess({ shards: 3 }).parts().executor);
   const reader = new RequestReader();
   const parse = vi.spyOn(reader, 'read');

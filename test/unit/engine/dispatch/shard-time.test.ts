@@ -92,7 +92,7 @@ describe('a master', () => {
     expect([send('GET', rig.keyOf(0, 2)), send('HGET', rig.keyOf(0, 1), 'f')]).toEqual([NIL, NIL]);
   });
 
-  test('does not let the old time expire a new key of another shard', () => {
+  test('after the clock goes back, a shard that is ahead does not expire a new key of another shard', () => {
     const { rig, client, send, b } = withShardAhead();
     expect(send('MGET', rig.keyOf(0, 2), b)).toBeNull();
     maintain(rig);

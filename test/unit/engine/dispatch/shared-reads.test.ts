@@ -72,7 +72,7 @@ describe('beside another reader', () => {
     },
   );
 
-  test('a read waits while its misses are announced, or while its shard is ahead of the clock', () => {
+  test('a read waits if keymiss notifications are enabled, or if the time of its shard is ahead of the clock', () => {
     const announcing = withData();
     announcing.run('CONFIG', 'SET', 'notify-keyspace-events', 'Em');
     announcing.settings.refresh();
@@ -83,7 +83,7 @@ describe('beside another reader', () => {
   });
 });
 
-test('a read that has run again has removed the expired key, and counts each key once', () => {
+test('a read that reruns under an exclusive latch deletes the expired key, and counts each key once', () => {
   const server = withData();
   server.run('CONFIG', 'RESETSTAT');
   server.nowMs += 20;
@@ -92,7 +92,7 @@ test('a read that has run again has removed the expired key, and counts each key
   expect(server.run('INFO', 'stats')).toMatch(/expired_keys:1\r.*keyspace_hits:2\r\nkeyspace_misses:1\r/s);
 });
 
-test('a handler that changes its shard after all is stopped, and runs again with a latch of its own', () => {
+test('a handler that modifies its shard under a shared latch is aborted, and reruns under an exclusive latch', () => {
   const server = withData();
   const get = server.parts().executor.commands.byName('get')!;
   const handler = get.run!;

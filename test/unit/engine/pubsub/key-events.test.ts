@@ -88,7 +88,7 @@ const CASES: readonly [commands: string, events: string[]][] = [
 ];
 
 describe('key events', () => {
-  test.each(CASES)('%s', (commands, events) => {
+  test.each(CASES)('%s emits the expected events', (commands, events) => {
     const { server, take } = listening('EA');
     for (const command of commands.split(';')) expect(server.run(...command.split(' '))).not.toMatch(/^-/);
     expect(take()).toEqual(events);
@@ -102,7 +102,7 @@ describe('key events', () => {
     expect(take()).toEqual(['set k', 'del k', 'del s']);
   });
 
-  test('keymiss and new events, which class A does not include', () => {
+  test('keymiss and new events are emitted when the classes m and n are enabled', () => {
     const { server, take } = listening('EAmn');
     server.run('GET', 'none');
     server.run('SET', 'k', 'v');

@@ -11,7 +11,7 @@ function argumentOf(buf: Buffer, start: number, length: number): Args {
   return args;
 }
 
-test('a recent source has its own SHA1, also when others of its length have been in the same buffer', () => {
+test('the SHA1 cache returns the right digest when scripts of equal length reuse one buffer', () => {
   const length = fc.constantFrom(0, 1, 7, 65, 129, 193, 300, 40_000);
   const source = fc.tuple(length, fc.nat(2), fc.constantFrom(0, 0.25, 0.5, 0.9, 1));
   fc.assert(
@@ -25,7 +25,7 @@ test('a recent source has its own SHA1, also when others of its length have been
   );
 });
 
-test.each([1, 40, 300])('the name of %i bytes is made once, wherever they come again', (length) => {
+test.each([1, 40, 300])('the name for %i bytes is computed once and cached for any buffer offset', (length) => {
   let made = 0;
   const names = new RecentNames(() => `name ${++made}`);
   const found = [0, 5].map((start) => names.of(argumentOf(Buffer.alloc(400, 'a'), start, length), 0));

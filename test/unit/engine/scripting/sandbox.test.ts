@@ -14,7 +14,7 @@ test('CVE-2022-0543: there are no modules, and no names of JavaScript or of the 
   for (const name of names.split(' ')) expect(run(`return ${name}`)).toContain(`nonexistent global variable '${name}'`);
 });
 
-test('values have no properties of JavaScript', () => {
+test('Lua values expose no JavaScript properties such as constructor or __proto__', () => {
   for (const name of ['constructor', '__proto__', 'length', 'hash']) {
     for (const value of ['KEYS', "''", 'redis', "cjson.decode('{}')", 'setmetatable({}, {__index = string})'])
       expect(run(`return (${value}).${name} == nil`)).toBe(':1\r\n');
@@ -49,12 +49,12 @@ test.each([
   expect(run(source)).toContain('Attempt to modify a readonly table');
 });
 
-test('CVE-2025-46817: a range of unpack that overflows', () => {
+test('CVE-2025-46817: unpack rejects a range whose length overflows', () => {
   for (const range of ['0, 2147483647', '-2147483648, 2147483647'])
     expect(run(`return {unpack({1}, ${range})}`)).toContain('too many results to unpack');
 });
 
-test('CVE-2025-46819 and CVE-2025-49844: a very long bracket, and a collection while a chunk is parsed', () => {
+test('CVE-2025-46819 and CVE-2025-49844: parsing survives a huge long bracket and a garbage collection', () => {
   expect(run("local s = ('='):rep(1e6) return loadstring('return #[' .. s .. '[abc]' .. s .. ']')()")).toBe(':3\r\n');
   const reader = 'function() collectgarbage() return table.remove(parts) end';
   expect(run(`local parts = {'7', 'return '} return load(${reader})()`)).toBe(':7\r\n');

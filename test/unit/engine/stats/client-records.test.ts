@@ -104,7 +104,7 @@ describe('client records', () => {
     expect(workers[1].evictLargest(0).map(({ id }) => id)).toEqual([2, 1]);
   });
 
-  it('has one pool for all workers, and a record follows its connection', () => {
+  it('are allocated from one pool for all workers, and move to the worker that takes over the connection', () => {
     const memory = createClientRecords(2, 3);
     const [first, second] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     expect([first, first, second, second].map((records, i) => records.open(opening(i + 1)))).toEqual([0, 1, 2, -1]);
@@ -168,7 +168,7 @@ describe('client records', () => {
     expect(info?.libVersion).toBe('');
   });
 
-  it('agrees with a plain map', () => {
+  it('match a Map model under random opens, closes and renames', () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('open' as const) }),
       fc.record({ kind: fc.constant('close' as const), pick: fc.nat() }),

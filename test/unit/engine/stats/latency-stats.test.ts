@@ -41,7 +41,7 @@ describe('latency histograms', () => {
     expect(histograms.cumulative([0], { calls: () => 1 })).toEqual([[4, 1]]);
   });
 
-  it('report every call, and never take a call out of a bucket', () => {
+  it('sum to the total number of calls, and no bucket count ever decreases', () => {
     const step = fc.tuple(fc.nat(5000), fc.constantFrom(1, 256), fc.nat(400));
     fc.assert(
       fc.property(fc.array(step), (steps) => {

@@ -35,7 +35,7 @@ test('in JSON and logfmt, an entry is one line whatever its text is', () => {
   expect(logfmt).toBe(`pid=7 role=primary timestamp="${NOW_MS}" level=info message="a \\"b\\"\\n\\\\ é"\n`);
 });
 
-test('an ISO time names its zone, and a replica its role', () => {
+test('an ISO 8601 timestamp includes the UTC offset, and a replica logs the role S', () => {
   const { log, lines } = logWith({ 'log-timestamp-format': 'iso8601' });
   log.isReplica = () => true;
   log.line('warning', 'text');
@@ -59,7 +59,7 @@ test.each([
   expect(lines[2]).toMatch(/^LSET .*in database 1: ERR no such key$/);
 });
 
-test('with hide-user-data-from-log, the report of a bug keeps its stack and loses the value', () => {
+test('with hide-user-data-from-log, an internal error is logged with its stack and a redacted message', () => {
   const { log, lines } = logWith({ 'hide-user-data-from-log': 'yes' });
   for (const fail of [() => BigInt('secret\nsecret'), () => Buffer.alloc('secret' as never)]) {
     try {

@@ -37,7 +37,7 @@ describe('the slow log', () => {
     expect(full.name).toBe('x'.repeat(256));
   });
 
-  it('shows as much as the limits say, but never writes beyond its slot', () => {
+  it('truncates an entry to the configured limits, and never writes beyond its slot', () => {
     const log = new SlowLog(createSlowLog());
     log.add(Args.of('mset', 'long-key', 'v', 'k', 'v'), none, 1, 1, CLIENT, limits(10, 3, 4));
     expect(log.newest(1)[0].args).toEqual(['mset', 'long... (4 more bytes)', '... (3 more arguments)']);
@@ -58,7 +58,7 @@ describe('the slow log', () => {
     );
   });
 
-  it('agrees with a plain list as the limit changes', () => {
+  it('matches an array model under random adds, resets and changes of the maximum length', () => {
     const step = fc.oneof(
       {
         weight: 8,

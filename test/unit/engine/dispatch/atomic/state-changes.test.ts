@@ -35,7 +35,7 @@ function setUp() {
 }
 
 describe.each(Object.keys(FORMS))('%s', (form) => {
-  test('runs to its end, whichever state begins after its first write', () => {
+  test('completes even if the server enters a state that rejects writes after its first write', () => {
     for (const name of ['diskBroken', 'readOnly', 'fewReplicas', 'stale', 'loading', 'shuttingDown'] as const) {
       const { send, balances, changeAfterDebit } = setUp();
       changeAfterDebit(STATE[name]);

@@ -86,7 +86,7 @@ test.each<[string, Record<string, string>, number]>([
   expect(rig.visited).toBe(0);
 });
 
-test('nothing is visited during a load, under a busy latch, or in the shards of others', () => {
+test('defragmentation skips a shard during a load, while its latch is busy, or if another worker owns it', () => {
   const rig = new Rig().fill(oneIn(2), 5000);
   const { access } = rig.server;
   access.setState(STATE.asyncLoading, true);
@@ -105,7 +105,7 @@ test('nothing is visited during a load, under a busy latch, or in the shards of 
   expect(rig.visited).toBeGreaterThan(0);
 });
 
-test('the effort rises between the thresholds', () => {
+test('the CPU effort is interpolated between the lower and the upper fragmentation threshold', () => {
   const rig = new Rig({ 'active-defrag-threshold-upper': '200', 'active-defrag-cycle-max': '40' }).fill(oneIn(2));
   rig.defrag.tick();
   expect(rig.info('active_defrag_running')).toBeGreaterThan(15);
@@ -149,7 +149,7 @@ test('during a snapshot the steps are shorter', () => {
   expect(captured.visited).toBeLessThan(plain.visited / 2);
 });
 
-test('it does not end the snapshot of a connection', () => {
+test('defragmentation does not invalidate a CLIENT SNAPSHOT by exceeding snapshot-memory', () => {
   const rig = new Rig({ 'snapshot-memory': '5mb' }).fill(oneIn(2), 14_000);
   const reader = rig.server.connect();
   expect(rig.server.runAs(reader, 'CLIENT', 'SNAPSHOT', 'ON')).not.toMatch(/^-/);

@@ -148,14 +148,14 @@ test('expiry changes only its key, whether maintenance or a read removes it', ()
   expect([kept, read, unread].map((key) => world.send('GET', key))).toEqual([written, removed, [head, 0]]);
 });
 
-test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('a command that changes %i keys of a shard', (count) => {
+test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the position of an MSET of %i keys', (count) => {
   const world = new World();
   const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
   const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));
   expect([world.send('GET', keys[0]), world.send('GET', keys[count - 1])]).toEqual([written, written]);
 });
 
-test('while no reply can be held, the tables are not written', () => {
+test('the change tables are not written while replies never wait for the journal', () => {
   const world = new World(false);
   world.send('MSET', 'a', '1', 'b', '2');
   world.send('FLUSHALL');

@@ -293,7 +293,7 @@ test('a queued copy does not measure its value again while it waits', () => {
   expect(clients.map((client) => pair.finish(client))).toEqual(times(3, () => ':1\r\n'));
 });
 
-test('workers take turns, also after a waiting client has left', () => {
+test('large copies alternate between workers, also after a waiting client has disconnected', () => {
   const rig = new WorkerRig({ workers: 3, shards: 2 });
   let uptimeMs = 0;
   rig.uptimeMs = () => uptimeMs++;
