@@ -34,7 +34,7 @@ function errnoFrom(run: () => void): number {
   return 0;
 }
 
-test('create, write at positions, read, truncate', () => {
+test('a file is created exclusively, written and read at positions, and truncated', () => {
   const path = `${directory}/a`;
   const fd = systemFiles.open(path, OPEN.create);
   expect(getSystemErrorName(errnoFrom(() => systemFiles.open(path, OPEN.create)))).toBe('EEXIST');

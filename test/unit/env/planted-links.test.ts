@@ -13,7 +13,7 @@ import { changeRights, systemFiles } from '../../../src/env/files.ts';
 
 const REFUSED = 'has been replaced by a symbolic link';
 
-describe.runIf(process.platform === 'linux')('the target of a link keeps its rights', () => {
+describe.runIf(process.platform === 'linux')('a symlink attack does not change the permissions of the target', () => {
   let dir: string;
   let target: string;
   const modeOf = (path: string): number => fs.statSync(path).mode & 0o777;
@@ -42,13 +42,13 @@ describe.runIf(process.platform === 'linux')('the target of a link keeps its rig
     fs.rmSync(dir, { recursive: true });
   });
 
-  test('in place of a claim', () => {
+  test('when the link replaces the lock file', () => {
     plantAfterListen();
     expect(() => lockFile(dir, 'data')).toThrow(REFUSED);
     expect(modeOf(target)).toBe(0o400);
   });
 
-  test('in place of the IPC file', async () => {
+  test('when the link replaces the IPC socket file', async () => {
     const [ipcPath, listener] = [new IpcPath({ dir, name: 'data' }), net.createServer()];
     onTestFinished(() => void listener.close(() => ipcPath.close()));
     plantAfterListen();
@@ -56,7 +56,7 @@ describe.runIf(process.platform === 'linux')('the target of a link keeps its rig
     expect(modeOf(target)).toBe(0o400);
   });
 
-  test('in place of a file that replaces another', () => {
+  test('when the link replaces a file that is renamed over another', () => {
     const [from, to] = [join(dir, 'new'), join(dir, 'old')];
     fs.writeFileSync(to, '');
     fs.symlinkSync(target, from);
@@ -64,7 +64,7 @@ describe.runIf(process.platform === 'linux')('the target of a link keeps its rig
     expect(modeOf(target)).toBe(0o400);
   });
 
-  test('also if the link comes after the check', () => {
+  test('when the link is created between the check and chmod', () => {
     const path = join(dir, 'new');
     fs.writeFileSync(path, '');
     changeRights(path, (file) => {

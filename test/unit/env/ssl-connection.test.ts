@@ -42,7 +42,7 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
     return { ssl, changes, census };
   }
 
-  test('an SSL is freed once, and is of no use afterwards', () => {
+  test('an SSL object is freed only once, and later calls fail safely', () => {
     const { ssl, changes } = accept();
     ssl.free();
     ssl.free();
@@ -52,7 +52,7 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
     expect(() => ssl.handOver()).toThrow('already closed');
   });
 
-  test('an SSL that is handed over has one new owner, also if its message is copied', () => {
+  test('an SSL object that is handed over can be taken over only once, even if its message is cloned', () => {
     const { ssl, changes, census } = accept();
     ssl.feed(START_OF_HELLO, 0, START_OF_HELLO.length);
     const transit = ssl.handOver();
@@ -64,14 +64,14 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
     expect(changes).toEqual([1, -1]);
   });
 
-  test('it takes a limited input, and no more until that is used', () => {
+  test('feed accepts at most STAGING_BYTES, and no more until they are consumed', () => {
     const { ssl } = accept();
     const long = Buffer.alloc(4 * STAGING_BYTES);
     expect([ssl.feed(long, 0, long.length), ssl.feed(long, 5, long.length)]).toEqual([STAGING_BYTES, 5]);
     ssl.free();
   });
 
-  test('a failure leaves no error for node:crypto, and an error of another is no failure', () => {
+  test('a failure leaves the error queue empty, and errors queued by other code cause no failure', () => {
     const { ssl } = accept();
     const leaveError = (): void => {
       library.withBio(Buffer.from('text'), (bio) => library.call.PEM_read_bio_X509(bio, 0n, 0n, 0n));
