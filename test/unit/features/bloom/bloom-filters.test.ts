@@ -66,7 +66,7 @@ describe('the commands', () => {
     expect(server.call('DEBUG DIGEST')).toBe(before);
   });
 
-  test('a full filter refuses an item, and the record ends before it', () => {
+  test('a full non-scaling filter rejects a new item, and only the items before it are journalled', () => {
     const server = new BloomServer();
     const full = '-ERR non scaling filter is full';
     expect(server.call('BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a c d')).toEqual([1, 1, 0, full]);
@@ -75,7 +75,7 @@ describe('the commands', () => {
     expect(server.effects()).toEqual(['0 0 BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a']);
   });
 
-  test('a full filter takes the items of a record, and can be saved then', () => {
+  test('in a replay, a full filter accepts further items, and still round-trips through DUMP and RESTORE', () => {
     const server = new BloomServer({ replays: true });
     expect(server.call('BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b c d')).toEqual([1, 1, 1, 1]);
     expect(server.call('RESTORE g 0', server.dump('f'))).toBe('OK');
@@ -92,7 +92,7 @@ describe('the commands', () => {
     ).toBe(full);
   });
 
-  test('follow the ACL category bloom and maxmemory', () => {
+  test('are denied by -@bloom, and get OOM above maxmemory', () => {
     const server = new BloomServer();
     expect(server.call('ACL CAT bloom')).toHaveLength(10);
     server.call('ACL SETUSER u on nopass ~* +@all -@bloom');
@@ -169,7 +169,7 @@ describe('the error rate', () => {
 });
 
 describe('memory', () => {
-  test('a large filter takes pages as it needs them, and gives all back', () => {
+  test('a large filter allocates pages on demand, and frees all of them when it is deleted', () => {
     const server = new BloomServer();
     server.call('SET other 1');
     const before = server.liveBytes();
@@ -181,7 +181,7 @@ describe('memory', () => {
     expect(server.liveBytes()).toBe(before);
   });
 
-  test('a command that could need more than is left is refused as a whole', () => {
+  test('a command that could need more memory than is free gets OOM and creates no key', () => {
     const server = new BloomServer({ arenaBytes: 32 * 2 ** 20 });
     expect(server.call('BF.INSERT f CAPACITY 300000000 ITEMS', ...items(5000))).toContain('-OOM');
     expect(server.call('EXISTS f')).toBe(0);

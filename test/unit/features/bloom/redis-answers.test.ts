@@ -108,7 +108,7 @@ test.each([false, true])('NONSCALING overrides EXPANSION in BF.INSERT (as a reco
   expect(server.call('BF.INFO b EXPANSION')).toEqual([null]);
 });
 
-test('a record with abbreviated options, or with sizes beyond the limits, applies', () => {
+test('a replay accepts abbreviated options and sizes beyond the limits', () => {
   const server = new BloomServer({ replays: true });
   const lines = ['BF.INSERT a CAP 7 ERR 0.1 EXP 3 I x', 'BF.RESERVE b 1e-30 5', 'BF.RESERVE c 0.001 1073741824'];
   expect(lines.map((line) => server.call(line))).toEqual([[1], 'OK', 'OK']);

@@ -86,7 +86,7 @@ test.each(WRITES)('%s waits until the last hold on its slot is released', (_, li
   expect(send(other, 'GET a')).not.toBe('$1\r\n1\r\n');
 });
 
-test('reads wait during a switch, and then go to the new owner', () => {
+test('reads wait while a slot is handed over, and then get MOVED', () => {
   table.holdCommands(ONLY);
   send(client, 'GET a');
   table.publish(LOST);

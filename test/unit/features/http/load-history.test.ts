@@ -35,7 +35,7 @@ test('another thread reads the last hour, oldest first', () => {
   expect(samples.at(-1)).toMatchObject({ timeMs: START_MS + 8_000_000, commands: 7, resident: 2, median: null });
 });
 
-test('a pause is a gap, and samples from before the clock was set back are left out', () => {
+test('a period without samples is a gap, and samples from before the clock was set back are left out', () => {
   const rates = (seconds: number[]) =>
     historyOf(seconds)
       .read(START_MS + seconds.at(-1)! * 1000)

@@ -13,7 +13,7 @@ test.each([
   ['fp16', halfOf, 0x7bff],
   ['bf16', brainFloatOf, 0x7f7f],
 ] as const)(
-  'each number of %s has a text that gives it back, and a tie goes to the even one',
+  'each finite %s number round-trips through its decimal text, and ties round to even',
   (name, numberOf, last) => {
     const type = FLOAT_TYPES[name];
     const wrong: number[] = [];
@@ -30,7 +30,7 @@ test.each([
   },
 );
 
-test('a number of 32 bits has a text that gives it back, and none with a digit less does', () => {
+test('an fp32 number is formatted as the shortest text that round-trips', () => {
   const property = fc.property(fc.float({ noNaN: true, noDefaultInfinity: true }), (x) => {
     const short = Number(floatText(FLOAT_TYPES.fp32, x));
     expect(Math.fround(short)).toBe(x);

@@ -100,7 +100,7 @@ const REPLIES: [string, unknown, unknown?][] = [
 test.each([
   [2, undefined],
   [3, 8],
-])('replies in RESP%i, with pieces of %s bytes', (resp, pieceBytes) => {
+])('each command gives the expected reply in RESP%i, with pieces of %s bytes', (resp, pieceBytes) => {
   const server = new JsonServer(pieceBytes);
   server.call('HELLO', resp);
   server.call('SET', 'string', 1);
@@ -143,7 +143,7 @@ test.each([
   expect([server.call('JSON.GET', 'k'), replay.call('JSON.GET', 'k')]).toEqual([rest, rest]);
 });
 
-test('the records of earlier versions do what they did then', () => {
+test('records of earlier versions replay with their original semantics', () => {
   const replay = new JsonServer(undefined, { replays: true });
   replay.call('JSON.SET', 'k', '$', '{"a":1}');
   replay.call('JSON.DEL', 'k', '$.a');
@@ -173,7 +173,7 @@ test('FPHA rounds the arrays that have only numbers, and no record has an option
   ]);
 });
 
-test('the commands for all keys know the type', () => {
+test('SCAN, OBJECT, DUMP, MODULE LIST, ACL CAT and COMMAND LIST report the JSON type and module', () => {
   const server = new JsonServer();
   server.call('JSON.SET', 'k', '$', '[1]');
   server.call('SET', 'string', 1);
@@ -289,7 +289,7 @@ test('hostile documents and paths get errors', () => {
   expect(server.call('JSON.GET', 'k', '$[?@=~"^(a+)+$"]')).toBe('[]');
 });
 
-test('an object with a million members', () => {
+test('an object with a million members is stored, queried and freed without a leak', () => {
   const server = new JsonServer();
   const members = Array.from({ length: 1_000_000 }, (_, i) => `"k${i}":${i}`);
   expect(server.call('JSON.SET', 'k', '$', `{${members.join()},"k5":true}`)).toBe('OK');
@@ -300,7 +300,7 @@ test('an object with a million members', () => {
   expect(server.liveBytes()).toBe(0);
 });
 
-test('other features select values from a stored document, also where they lie in pieces', () => {
+test('openDocument and allMatches select values from a document that is stored in several pieces', () => {
   const server = new JsonServer(8);
   server.call('JSON.SET', 'k', '$', DOCUMENT);
   const [ks] = server.access.spaces;

@@ -140,7 +140,7 @@ function expectEachValue(server: JsonServer, model: Members): void {
   }
 }
 
-test.each([8, 24, 100, undefined])('random changes, with pieces of %s bytes', (pieceBytes) => {
+test.each([8, 24, 100, undefined])('random changes match a model, with pieces of %s bytes', (pieceBytes) => {
   const server = new JsonServer(pieceBytes);
   const replay = new JsonServer(40, { replays: true });
   const [ks] = server.access.spaces;
@@ -170,7 +170,7 @@ test.each([8, 24, 100, undefined])('random changes, with pieces of %s bytes', (p
   expect(checkMemory(server.shared.shards[0].arena).liveBlocks).toBe(0);
 });
 
-test('an object that is used as a map finds its names while it grows and shrinks', () => {
+test('an object matches a Map model while many members are added and deleted, and shrinks afterwards', () => {
   const server = new JsonServer(64);
   const model = new Map([['stays', 'v']]);
   server.call('JSON.SET', 'map', '$', '{"stays":"v"}');
@@ -184,7 +184,7 @@ test('an object that is used as a map finds its names while it grows and shrinks
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
 });
 
-test.each([8, 100])('no more is allocated than a plan has asked for, with pieces of %s bytes', (pieceBytes) => {
+test.each([8, 100])('a change allocates no more memory than it has reserved, with pieces of %s bytes', (pieceBytes) => {
   const server = new JsonServer(pieceBytes, { journalled: false });
   const [{ arena }] = server.access.spaces;
   const [allocate, { apply }] = [arena.allocate.bind(arena), ChangePlan.prototype];

@@ -43,7 +43,7 @@ function restoreDamaged(server: JsonServer, body: Buffer, values: readonly numbe
   expect(outcomes).toEqual(new Set(['OK', '-ERR']));
 }
 
-test('the text may have each form in which Redis saves a string', () => {
+test('RESTORE accepts the JSON text as a raw, integer-encoded or LZF-compressed RDB string', () => {
   const server = new JsonServer();
   const forms: [(string | Buffer)[], string][] = [
     [['0c', hex('{"a": [1.0]}')], '{"a":[1.0]}'],
@@ -69,7 +69,7 @@ test('each damaged byte is refused, or gives a document that works, and no memor
   restoreDamaged(server, dump(server, 'k').subarray(0, -TAIL_BYTES), [0, 1, 34, 97, 0x80, 0xc3]);
 });
 
-test('a long payload is built in short steps, and can be given up after each', () => {
+test('a long payload is built in short steps, and can be cancelled after any step without a leak', () => {
   const server = new JsonServer(undefined, { journalled: false });
   server.call('JSON.SET', 'k', '$', JSON.stringify(new Array(4).fill(new Array(4000).fill({ id: 1 }))));
   const payload = dump(server, 'k');

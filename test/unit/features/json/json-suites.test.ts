@@ -48,7 +48,7 @@ function outcomeOf(
 }
 
 describe.runIf(ARE_THERE)(`suites of other projects${WITHOUT}`, () => {
-  test.each([8, undefined])('JSONTestSuite, with pieces of %s bytes', (pieceBytes) => {
+  test.each([8, undefined])('JSON.SET passes JSONTestSuite, with pieces of %s bytes', (pieceBytes) => {
     const server = new JsonServer(pieceBytes);
     const counts: Record<string, number> = { y: 0, n: 0, i: 0 };
     for (const [name, text] of filesOf(unpacked('json-test-suite.tar.gz'))) {
@@ -63,7 +63,7 @@ describe.runIf(ARE_THERE)(`suites of other projects${WITHOUT}`, () => {
     expect(counts).toEqual({ y: 95, n: 188, i: 35 });
   });
 
-  test.each([8, undefined])('the compliance suite of JSONPath, with pieces of %s bytes', (pieceBytes) => {
+  test.each([8, undefined])('the JSONPath suite has only known deviations, with pieces of %s bytes', (pieceBytes) => {
     const server = new JsonServer(pieceBytes);
     const { tests } = JSON.parse(String(unpacked('jsonpath-cts.json.gz'))) as { tests: PathCase[] };
     const counts: Record<string, number> = {};

@@ -39,7 +39,7 @@ test.each([
   expect(filter([values.join(' ').replaceAll('@', ' ')], pattern)).toBe('[]');
 });
 
-test('a hostile pattern ends with the budget, in one string or in many, and is usable afterwards', () => {
+test('a pathological regex fails at the work limit, on one string or many, and still matches afterwards', () => {
   const pattern = '(x?){1000}y';
   expect(filter(['x'.repeat(30_000)], pattern)).toBe(`-${TOO_MUCH_WORK}`);
   expect(filter(new Array(10_000).fill(''), pattern)).toBe(`-${TOO_MUCH_WORK}`);
@@ -47,7 +47,7 @@ test('a hostile pattern ends with the budget, in one string or in many, and is u
 });
 
 test.each(['{1000}', '{1,1000}', '{1000,}', '(?i){1000}', '\\Q\\E{1000}'])(
-  'a long group with %s is not compiled',
+  'a long group repeated with %s is rejected as too large',
   (repeat) => {
     expect(filter(['a'], `(${'a'.repeat(900)})${repeat}`)).toBe('-ERR the regular expression is too large');
   },

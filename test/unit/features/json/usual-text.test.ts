@@ -37,7 +37,7 @@ const nested = (levels: number, before = '[', behind = ']'): string =>
   `${before.repeat(levels)}0${behind.repeat(levels)}`;
 const members = (count: number): string => Array.from({ length: count }, (_, i) => `"k${i}":${i}`).join();
 
-test('takes what JSON.stringify usually writes, and leaves the rest to the full check', () => {
+test('the fast path accepts typical JSON.stringify output, and leaves other text to the full validator', () => {
   const usual = [...SAMPLES, '{}', nested(128), `{${members(512)}}`, `[${'9'.repeat(200)}e99]`];
   expect(usual.filter((text) => !isTaken(text))).toEqual([]);
   const others = [
@@ -57,7 +57,7 @@ test('neither check misses a name that comes twice, in an object of any size', (
     }
 });
 
-test('agrees with the full check after each change of one byte, and each cut', () => {
+test('the fast path accepts no truncated text, and no one-byte change that the full validator rejects', () => {
   const bytes = [...Buffer.from('"\\/,:[]{}-+.eE01abnu \n'), 0, 0x1f, 0x7f, 0x80, 0xc3, 0xff];
   for (const sample of SAMPLES) {
     const text = Buffer.from(sample);

@@ -230,7 +230,7 @@ describe('the replies of a batch', () => {
     ['GET', READ_MODE.stale, 100, [0, 1]],
     ['DEL', READ_MODE.standard, 101, [0, 1]],
     ['INCR', READ_MODE.standard, 0, [0, 0]],
-  ])('%s in mode %i with a lease until %i takes the tickets %j', (name, mode, leaseMs, tickets) => {
+  ])('%s in read mode %i with a lease until %i requests [log, ReadIndex] = %j', (name, mode, leaseMs, tickets) => {
     const node = new DataRig(MODE.leading);
     const { waits, run } = batchOf(node);
     const [region] = node.raft.regions;

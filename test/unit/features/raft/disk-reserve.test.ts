@@ -36,7 +36,7 @@ beforeEach(async () => {
 
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('a full disk lends the part for a snapshot, and takes it back afterwards', async () => {
+test('on a full disk, the reserve file releases space for a snapshot and reclaims it afterwards', async () => {
   expect([reserve.isLow, fileBytes()]).toEqual([false, 4 * MB]);
   roomBytes = 4 * MB;
   await check();
@@ -47,7 +47,7 @@ test('a full disk lends the part for a snapshot, and takes it back afterwards', 
   expect([reserve.isLow, fileBytes()]).toEqual([true, 3 * MB]);
 });
 
-test('new space is noticed while one snapshot follows the other', async () => {
+test('low disk space ends when space is freed, even while snapshots run back to back', async () => {
   roomBytes = 4 * MB;
   await check();
   roomBytes = 8 * MB;

@@ -29,7 +29,7 @@ describe('founding', () => {
   };
   const [a, b, c] = [waiting(1, 'a'), waiting(2, 'b'), waiting(3, 'c')];
 
-  test('only the first peer founds, after two rounds with the same ids', () => {
+  test('only the first peer founds the group, after two consecutive rounds with the same node ids', () => {
     expect(round(node(2), a, b, c).kind).toBe('wait');
     const first = node(1);
     expect(round(first, a, waiting(9, 'b'), c).kind).toBe('confirm');
@@ -66,7 +66,7 @@ describe('founding', () => {
     expect(round(node(2), member(), b, c)).toEqual({ kind: 'accept', group });
   });
 
-  test('an answer from before the second round of a founder leads into no group', () => {
+  test('a node does not join a group on answers from a round during which it answered FOUND', () => {
     const second = node(2);
     second.beginRound();
     second.answer('FOUND');
@@ -76,7 +76,7 @@ describe('founding', () => {
 });
 
 describe('replacement', () => {
-  test('a new node with the IP address of an absent member waits while that member could return at another entry', () => {
+  test('a new node with the IP address of an absent member waits while that member may return elsewhere', () => {
     const hosts = [1, 2, 3, 4, 5].map((n) => `10.0.0.${n}`);
     const nodes = hosts.map((host, i) => voter(i + 1, host));
     const peers = hosts.map((host) => `${host}:1`);

@@ -63,6 +63,6 @@ test.each<[string, Partial<typeof SOUND>, object]>([
   ['a repair', { failedIndex: 7 }, { state: 'repairing', failed_index: '7', repair_reason: 'why' }],
   ['old data', { ageMs: 9000 }, { data_age_ms: '9000' }],
   ['data of unknown age', { ageMs: Number.POSITIVE_INFINITY }, { data_age_ms: '-1' }],
-])('the fields of the group show %s in region 1', (_, changes, fields) => {
+])('the group-level INFO fields reflect region 1 when it has %s', (_, changes, fields) => {
   expect(infoWith(changes)).toMatchObject(fields);
 });

@@ -62,13 +62,13 @@ function usedDirectory(): Directory {
   return directory;
 }
 
-test('a restart with the same configuration undoes no command, and an older revision does not count', () => {
+test('a restart with the same configuration keeps ACL changes by commands, and an older revision is ignored', () => {
   const { member, names } = usedDirectory().start(CONFIGURED);
   member.adopt(listOf(1, CONFIGURED));
   expect([names(), member.hasPending]).toEqual([['bob', 'default'], false]);
 });
 
-test('a changed password counts at once, outlives restarts and other changes, and is passed on only once', () => {
+test('a password changed in the configuration applies at once, survives restarts, and is proposed only once', () => {
   const directory = usedDirectory();
   const rotated = { ...CONFIGURED, default: '>two' };
   const cutOff = directory.start(rotated);
@@ -97,7 +97,7 @@ test('users that were saved and deleted later do not come back with a restart', 
   expect(directory.start({ default: '>one', bob: 'on >b' }).names()).toEqual(['default']);
 });
 
-test('no start takes a password away, from the group or from a new member', () => {
+test('a restart without a configured password keeps that of the group, and a new member keeps its own', () => {
   const bare = usedDirectory().start({});
   expect([bare.users.isOpen, bare.accepts('one')]).toEqual([false, true]);
   const directory = new Directory();
@@ -127,7 +127,7 @@ function directoryAfter(configuration: Rules, ...lists: Rules[]): Directory {
 const ONE = { default: '>one' };
 const TWO = { default: '>two' };
 
-test('a configuration that the group has had and has left brings back no user and no password', () => {
+test('restarting with a configuration that the group has since replaced restores no user and no password', () => {
   const edited = { ...TWO, ann: 'on >a' };
   const current = directoryAfter(ONE, edited, { default: '>three' }).start(edited);
   const lagging = directoryAfter(ONE).start(edited);
@@ -138,7 +138,7 @@ test('a configuration that the group has had and has left brings back no user an
   expect(otherRules.names()).toEqual(['default']);
 });
 
-test('a change that was committed without an answer is not passed on again', () => {
+test('a change that was committed without an acknowledgement is not proposed again', () => {
   const { member, skipTo, accepts } = directoryAfter(ONE).start(TWO);
   skipTo(TWO);
   expect(member.hasPending).toBe(false);
@@ -146,7 +146,7 @@ test('a change that was committed without an answer is not passed on again', () 
   expect([accepts('two'), accepts('three')]).toEqual([false, true]);
 });
 
-test('a member may take back its own change, and a new password is the way back in', () => {
+test('a member can revert its own configuration change, and a new password re-enables a disabled default user', () => {
   const directory = directoryAfter(CONFIGURED);
   directory.start(TWO).commit();
   const back = directory.start(CONFIGURED);
@@ -155,14 +155,14 @@ test('a member may take back its own change, and a new password is the way back 
   expect([accepts('two'), users.default.isOn, users.default.isUnrestricted]).toEqual([true, true, true]);
 });
 
-test('new rights in the configuration do not undo a deletion, a new password or off', () => {
+test('new permissions in the configuration do not undo a deletion, a password change or a disabled user', () => {
   const edited = { ...ONE, ann: 'on >a +get +set' };
   expect(usedDirectory().start(edited).names()).toEqual(['bob', 'default']);
   const { users } = directoryAfter(CONFIGURED, { ...ONE, ann: 'off >b +get' }).start(edited);
   expect(users.find('ann')!.text).toBe(usersOf({ ann: 'off >b +get +set' }).find('ann')!.text);
 });
 
-test('no start takes the limits of a default user without a password away', () => {
+test('the restrictions of a default user without a password survive a restart and an upgrade', () => {
   const limited = { default: '-@all +ping' };
   expect(directoryAfter(limited).start({}).users.default.isUnrestricted).toBe(false);
   const upgraded = new Directory().start(limited);
@@ -187,7 +187,7 @@ test('a user that was deleted and made again in skipped revisions counts as dele
   expect(users.find('ann')!.isOn).toBe(true);
 });
 
-test('the records of former users have a bound', () => {
+test('at most MAX_FORMER former users are remembered', () => {
   const lines = Array.from({ length: MAX_FORMER }, (_, i) => [`user${i}`, 'on'] as const);
   expect(nextRevision({ revision: 1, lines }, []).former).toHaveLength(MAX_FORMER);
 });
@@ -198,7 +198,7 @@ test.each([
   ['on nopass', 'on >a', true],
   ['on >a', 'on >a >b +get', false],
   ['on >a', 'on nopass', false],
-])('after %s comes %s: a member that was behind closes the clients: %s', (before, now, closes) => {
+])('when a user changes from "%s" to "%s", a lagging member disconnects its clients: %s', (before, now, closes) => {
   for (const isLate of [false, true]) {
     const { member } = directoryAfter({ ann: before }).start({ ann: before });
     expect(member.adopt(listOf(2, { ann: now }), isLate).size).toBe(isLate && closes ? 1 : 0);

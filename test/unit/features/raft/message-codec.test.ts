@@ -69,7 +69,7 @@ test.each([{ space: 'low' }, { space: 'none' }, { space: 'low', failedIndex: 2 }
 );
 
 test.each([{}, { space: 'low', failedIndex: 2 }] as const)(
-  'a reply reports a promise and %o in 24 extra bytes',
+  'a reply encodes promiseMs and %o in 24 extra bytes',
   (rest) => {
     const answer = { ...SAMPLES[3], ...rest, promiseMs: 250 } as Message;
     expect(decodeMessage(encode(answer))).toEqual(answer);
@@ -77,7 +77,7 @@ test.each([{}, { space: 'low', failedIndex: 2 }] as const)(
   },
 );
 
-test('a mark round-trips', () => {
+test('a message of the kind stored round-trips', () => {
   const mark: Message = { ...ENVELOPE, kind: 'stored', member: 4, index: 5 };
   expect(decodeMessage(encode(mark))).toEqual(mark);
 });

@@ -34,10 +34,10 @@ test.each<[string, Partial<typeof CURRENT>, string]>([
   ['a new node that reads old log entries', { voters: [2] }, 'learner'],
   ['a node that the members lack and no leader talks to', { voters: [2, 3], leader: 0 }, 'removed'],
   ['a node without members', { voters: [], leader: 0 }, 'no-group'],
-])('%s', (_, changes, standing) => {
+])('the expected health state is reported for %s', (_, changes, standing) => {
   expect(standingOf(changes)).toBe(standing);
 });
 
-test('a region that waits for its log is behind, because the node has a group', () => {
+test('a region without voters or a leader is reported as behind if the node belongs to a group', () => {
   expect(standingOf({ voters: [], leader: 0 }, 1)).toBe('behind');
 });

@@ -2,6 +2,6 @@
 import { expect, test } from 'vitest';
 import { playTranscript, TRANSCRIPTS, transcriptPath } from '../../../simulation/raft-transcripts/transcript.ts';
 
-test.each(TRANSCRIPTS)('%s', async (name) => {
+test.each(TRANSCRIPTS)('the scenario %s produces its recorded transcript', async (name) => {
   await expect(playTranscript(name).actual).toMatchFileSnapshot(transcriptPath(name));
 });

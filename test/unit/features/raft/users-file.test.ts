@@ -24,7 +24,7 @@ function newFile() {
   };
 }
 
-test('the newest users are stored, for their owner only', async () => {
+test('the newest revision of the users is stored, in a file with mode 0600', async () => {
   const { file, directory, store, revision } = newFile();
   for (const number of [1, 2, 3]) store(number);
   await file.flush();
@@ -45,7 +45,7 @@ test('a failed write is logged once, and repeated later', async () => {
   expect(revision()).toBe(1);
 });
 
-test.runIf(process.platform === 'linux')('a full disk gives up some of its reserve', async () => {
+test.runIf(process.platform === 'linux')('on ENOSPC the disk reserve is released and the write retried', async () => {
   const { file, temporary, warnings, store, revision } = newFile();
   symlinkSync('/dev/full', temporary);
   store(1);

@@ -33,7 +33,7 @@ test.each(['substr(format("%s%s", @n, $p), 0, 20)', 'split(format("%s is the fir
   },
 );
 
-test('many long searches in one row count as its work', () => {
+test('many contains() calls on long strings in one row exceed the work limit', () => {
   const params = ['PARAMS', 4, 'a', 'a'.repeat(2 ** 19), 'b', 'b'.repeat(2 ** 17)];
   const run = (calls: number) =>
     serverWith(1).line(`FT.AGGREGATE i * APPLY 0${'+contains($a,$b)'.repeat(calls)} AS x`, ...params);

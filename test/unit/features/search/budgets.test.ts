@@ -45,7 +45,7 @@ function setUp(shards = 1) {
   return { server, ctx, memory, indexes, step, info };
 }
 
-test('all fields of an index share one budget for a document, and a step ends with the index that has used it up', () => {
+test('all fields of an index share one work budget per document, and a step ends when an index exhausts it', () => {
   const { server, ctx, step, info } = setUp();
   const fields = numbers(1000).flatMap((i) => [DEEP_PATH, 'AS', `f${i}`, 'TAG']);
   for (const i of numbers(4)) server.call('FT.CREATE', `i${i}`, 'ON', 'JSON', 'SCHEMA', ...fields);
@@ -58,7 +58,7 @@ test('all fields of an index share one budget for a document, and a step ends wi
   expect(info('i3', 'Index Errors')).toContain(TOO_MUCH_WORK);
 });
 
-test('a key that changes while its indexes take it in several steps reaches all of them, also if another thread goes on', () => {
+test('a key that changes while it is indexed in steps is updated in all indexes, even across threads', () => {
   const { server, ctx, indexes, step } = setUp();
   for (const i of numbers(200)) server.line(`FT.CREATE i${i} SCHEMA t TAG`);
   server.indexBytes();
@@ -71,7 +71,7 @@ test('a key that changes while its indexes take it in several steps reaches all 
   for (const i of numbers(200)) expect(server.line(`FT.SEARCH i${i} @t:{new} NOCONTENT`)).toEqual([1, 'k']);
 });
 
-test('the fields that a query returns share its budget, and its timeout ends it in the midst of one hit', () => {
+test('the RETURN fields of a query share its work budget, and its timeout can interrupt a single hit', () => {
   const { server } = setUp();
   server.line('FT.CREATE i ON JSON SCHEMA $.t TAG');
   server.call('JSON.SET', 'k', '$', NESTED);
@@ -92,7 +92,7 @@ test('a query that needs too much work for one document fails, and does not leav
   expect(server.keys(`${'"w1 w0"|'.repeat(500)}"w0 w1"`)).toBe(`-${TOO_MUCH_WORK}`);
 });
 
-test('patterns count their work also for few terms', () => {
+test('many infix patterns exceed the work limit even if the index has few terms', () => {
   const { server } = setUp();
   server.line('FT.CREATE i SCHEMA t TAG');
   for (const i of numbers(40)) server.call('HSET', `k${i}`, 't', 'a'.repeat(100_000) + i);
@@ -104,7 +104,7 @@ test('patterns count their work also for few terms', () => {
   expect(server.keys(query(128), 'DIALECT', 2)).toBe(`-${TOO_MUCH_WORK}`);
 });
 
-test('a wildcard counts the work of each start that it may try', () => {
+test('a wildcard is charged for each position where a match may start, and its length is limited', () => {
   const { server } = setUp();
   server.line('FT.CREATE i SCHEMA t TAG');
   server.call('HSET', 'k', 't', `${'a'.repeat(2 ** 20)}b`);
@@ -119,7 +119,7 @@ test('the filters of FT.SEARCH count as parts of its query', () => {
   expect(server.keys('*', ...numbers(5000).flatMap(() => ['FILTER', 'n', 0, 1]))).toMatch(/at most 4096 parts/);
 });
 
-test('a query fails if a match has changed and finds no memory, also in the last step', () => {
+test('a query fails as incomplete if a changed match cannot be reindexed for lack of memory', () => {
   const { server, ctx } = setUp();
   server.line('FT.CREATE i SCHEMA t TEXT');
   for (const key of ['a', 'b']) server.call('HSET', key, 't', 'word');
@@ -138,7 +138,7 @@ test('a query fails if a match has changed and finds no memory, also in the last
 test.each([
   ['short', 100],
   ['long', 50_000],
-])('a build of %s documents stops near maxmemory, says so, and goes on when there is more', (_, words) => {
+])('indexing %s documents stops near maxmemory, reports that, and resumes when the limit is raised', (_, words) => {
   const { server, memory, indexes } = setUp(2);
   for (const i of numbers(150_000 / words)) server.call('HSET', `k${i}`, 't', wordsFrom(i * words, words));
   server.line('CONFIG SET maxmemory 4mb');
@@ -189,7 +189,7 @@ function helpSlowly({ server, indexes }: ReturnType<typeof setUp>): { steps: num
   return helped;
 }
 
-test('writes leave room for their index also when the system suspends the thread that helps it', () => {
+test('all keys written up to maxmemory are indexed, even if the thread that indexes them is descheduled', () => {
   const all = setUp();
   const { server } = all;
   server.line('CONFIG SET maxmemory 4mb');
@@ -202,7 +202,7 @@ test('writes leave room for their index also when the system suspends the thread
   expect(server.keys('*')).toHaveLength(keys);
 });
 
-test('after a document that is hard to index, writes do not help for a while', () => {
+test('after an expensive document, the next writes do no indexing work', () => {
   const all = setUp();
   const { server } = all;
   const fields = numbers(100).flatMap((i) => [DEEP_PATH, 'AS', `f${i}`, 'TEXT']);
@@ -288,7 +288,7 @@ test('many indexes share one scan of the keys, and an idle step looks at none of
   expect(info('i299', 'num_docs')).toBe(10);
 });
 
-test('a table of prefixes finds the owners that a plain search finds, and the keyspace notes the same keys', () => {
+test('PrefixTable finds the same owners as a linear search, and only keys with an owner are queued', () => {
   const choice = new SeededChoice(seedOf('SEARCH_SEED'));
   const text = (min: number): string =>
     numbers(choice.between(min, 4))

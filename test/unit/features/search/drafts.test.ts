@@ -77,7 +77,7 @@ test('a step adds or removes only few terms of a long document', () => {
   expect(countsOf(server, 'i')).toEqual([0, 0, 0, 0]);
 });
 
-test('a query that is under way does not report the new text for a word of the old one', () => {
+test('a running query does not return a document that was rewritten and no longer matches', () => {
   const { server, uptimeMs, entry, step, part } = setUp();
   for (const key of ['a', 'b', 'c']) server.call('HSET', key, 't', 'old');
   server.indexBytes();

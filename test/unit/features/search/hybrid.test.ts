@@ -40,9 +40,9 @@ test.each([
   [`${BOTH} LOAD 1 @g GROUPBY 1 @g REDUCE SUM 1 @n AS sum SORTBY 1 @g`, 'g x sum 3, g y sum 3'],
   [`${BOTH} COMBINE LINEAR 4 ALPHA 1 BETA 0 LOAD 1 @n SORTBY 2 @__score ASC`, 'n 3, n 2, n 1'],
   [`${BOTH} NOSORT LIMIT 0 0`, ''],
-])('%s', (line, rows) => expect(hybrid(line)).toBe(rows));
+])('FT.HYBRID returns the expected hits and scores for %s', (line, rows) => expect(hybrid(line)).toBe(rows));
 
-test('the reply counts all merged hits, and has ten of them', () => {
+test('total_results counts all merged hits, and ten are returned by default', () => {
   const many = new SearchServer();
   many.line(`FT.CREATE i SCHEMA t TEXT ${vector('v', 'L2')}`);
   for (let i = 10; i < 60; i++) many.call('HSET', i, 't', 'red', 'v', blobOf([100 - i, 0]));
@@ -53,7 +53,7 @@ test('the reply counts all merged hits, and has ten of them', () => {
   ]);
 });
 
-test('the nearest of several vectors counts', () => {
+test('a document with several vectors is scored by its nearest one', () => {
   const json = new SearchServer();
   json.line(`FT.CREATE i ON JSON SCHEMA ${vector('$.e[*]', 'L2')}`);
   json.line('JSON.SET d $ {"e":[[1,0],[0,1]]}');
@@ -66,7 +66,7 @@ test('the nearest of several vectors counts', () => {
   }
 });
 
-test('the options of VSIM reach the graph', () => {
+test('EF_RUNTIME, POLICY, BATCH_SIZE and EPSILON of VSIM raise the recall of the HNSW search', () => {
   const large = new SearchServer({ journalled: false });
   const random = randomNumbers();
   const nextBlob = (): Buffer => blobOf(Array.from({ length: 32 }, random));

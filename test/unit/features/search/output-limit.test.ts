@@ -81,12 +81,12 @@ test.each([
   expect(seen.peakBytes).toBeLessThan(6 * LIMIT);
 });
 
-test('rows that go to a cursor do not count', () => {
+test('rows that remain in a cursor do not count toward the output limit', () => {
   limitOutput();
   expect((server.line('FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 2') as unknown[])[0]).toHaveLength(3);
 });
 
-test('a query ends with whole hits while writes keep changing its page', () => {
+test('a query returns complete hits while writes keep reordering its result page', () => {
   limitOutput();
   const reorder = (step: number): unknown => server.call('HSET', `k${(step * 7) % COUNT}`, 'n', -step);
   const reply = server.inSteps('FT.SEARCH i * SORTBY n RETURN 1 long LIMIT 150 10', reorder) as unknown[];

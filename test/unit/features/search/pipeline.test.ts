@@ -59,7 +59,7 @@ describe('an expression', () => {
     ['format("%s %s %s", @t - minute(@t), @t - hour(@t), @t - day(@t))', '9 309 47109'],
     ['timefmt(month(@t))', '2024-02-01T00:00:00Z'],
     ['floor(geodistance("13.361389,38.115556", 15.087269, 37.502669))', 166_274],
-  ])('%s', (text, expected) => expect(evaluate(text)).toEqual(expected));
+  ])('%s evaluates to the expected value', (text, expected) => expect(evaluate(text)).toEqual(expected));
 
   test.each([
     ['', 'Syntax error'],
@@ -87,7 +87,7 @@ describe('an expression', () => {
     expect(() => evaluate(`0${'+strlen(@s)'.repeat(100)}`, long)).toThrow('too much work');
   });
 
-  test('counts parts that overlap, as a plain search does', () => {
+  test('contains() counts overlapping occurrences', () => {
     const textOf = (bits: number) => bits.toString(2).slice(1);
     for (let whole = 1000; whole < 1100; whole += 3)
       for (let wanted = 2; wanted < 64; wanted++) {
@@ -125,7 +125,7 @@ describe('stages', () => {
     return new GroupStage([], [['result', reducer]], budget);
   }
 
-  test('sort and find a quantile in many steps', () => {
+  test('sort rows and compute a quantile correctly, and yield several times meanwhile', () => {
     const budget = budgetWith();
     const sorted = run(budget, sorting(ROWS, budget));
     expect(sorted.out.map(({ values }) => values.get('n'))).toEqual([...Array(ROWS).keys()]);
@@ -134,7 +134,7 @@ describe('stages', () => {
     expect(Math.min(...sorted.pauses, ...median.pauses)).toBeGreaterThan(5);
   });
 
-  test('stop at the limit of memory, unless they keep little', () => {
+  test('fail at the memory limit, unless they retain only a few rows', () => {
     const withLimit = (make: (budget: Budget) => Stage) => () => {
       const budget = budgetWith(100_000);
       return run(budget, make(budget)).out.length;
@@ -147,7 +147,7 @@ describe('stages', () => {
     expect(withLimit((budget) => reducing('QUANTILE', ['n', '1'], budget))).toThrow('more memory');
   });
 
-  test('pause between each other when one row is much work', () => {
+  test('yield after each stage when a single row is expensive', () => {
     const budget = budgetWith();
     const stage = filterStage(parseExpression('strlen(@s)', { use() {}, parameter: () => '' }, budget));
     const pipeline = new Pipeline(Array(10).fill(stage), budget, function* () {});
@@ -155,7 +155,7 @@ describe('stages', () => {
     expect(pausesOf(budget, pipeline.feed([row]))).toBe(10);
   });
 
-  test('refuse a row whose lists make too many groups', () => {
+  test('fail at the work limit if the list values of one row expand to too many groups', () => {
     const budget = budgetWith();
     const list = Array<Value>(1000).fill('same');
     expect(() => run(budget, new GroupStage(['n', 'n', 'n', 'n'], [], budget), () => list)).toThrow('too much work');

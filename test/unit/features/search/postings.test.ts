@@ -8,7 +8,7 @@ test.each([
   [3000, 2500],
   [100_000, 300],
   [8_000_000, 2500],
-])('postings below %i agree with a set of up to %i numbers, and allocate what they announce', (end, size) => {
+])('postings below %i match a Set of up to %i numbers, and allocate at most growthBytes', (end, size) => {
   const random = new SeededChoice(seedOf('SEARCH_SEED'));
   const { arena } = new SearchServer({ shards: 1 }).access.spaces[0].index!;
   const postings = new Postings(arena);

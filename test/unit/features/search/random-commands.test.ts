@@ -19,7 +19,7 @@ const COMMANDS = Number(process.env['SEARCH_COMMANDS'] ?? 500);
 test.each([
   ['hash', 'HASH SCHEMA a TAG INDEXMISSING b TAG c TAG'],
   ['json', 'JSON SCHEMA $.b AS a TAG INDEXMISSING $.c AS b TAG $.n AS n NUMERIC $.a[?@>0] AS m NUMERIC'],
-])(`after each write of a %s key the index equals a new one (SEARCH_SEED=${SEED})`, async (type, definition) => {
+])(`after each write of a %s key the index equals a rebuilt one (SEARCH_SEED=${SEED})`, async (type, definition) => {
   const random = new SeededChoice(SEED);
   const server = new SearchServer({
     shards: 2,

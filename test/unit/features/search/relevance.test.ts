@@ -43,11 +43,11 @@ describe('scorers', () => {
     [weighted, 'DISMAX', 're*', { a: 2, b: 4 }],
     [weighted, 'DOCSCORE', 'red', { a: 1, b: 1 }],
     [weighted, 'HAMMING', 'red', { a: 0, b: 0 }],
-  ])('%#: $1 of $2', (server, scorer, query, expected) => {
+  ])('%#: $1 gives the expected scores for the query $2', (server, scorer, query, expected) => {
     expect(scores(server, query, 'SCORER', scorer)).toEqual(expected);
   });
 
-  test('the lengths of documents count as in the replies that clients expect of Redis 8', () => {
+  test('TFIDF.DOCNORM and BM25 normalize by document length as Redis 8 does', () => {
     const filler = (count: number): string => Array.from({ length: count }, (_, i) => `w${i}`).join(' ');
     const server = withTexts('t TEXT', { a: [`the quick ${filler(6)}`], b: [`quick ${filler(12)} quick`] });
     expect(scores(server, 'quick', 'SCORER', 'TFIDF.DOCNORM')).toEqual({ a: 1 / 7, b: 1 / 7 });
@@ -55,7 +55,7 @@ describe('scorers', () => {
     expect(scores(weighted, 'cat', 'SCORER', 'TFIDF.DOCNORM')).toEqual({ a: (2 * 3) / 6 });
   });
 
-  test('in TFIDF a word counts beside its stem', () => {
+  test('TFIDF scores an exact word and its stem as separate terms', () => {
     const server = withTexts('t TEXT', { a: ['shoes'], b: ['shoe'], c: ['shoes'] });
     expect(scores(server, 'shoes', 'SCORER', 'TFIDF')).toEqual({ a: 2, b: 2, c: 2 });
     expect(scores(server, 'shoe', 'SCORER', 'TFIDF')).toEqual({ a: 1, b: 2, c: 1 });
@@ -69,7 +69,7 @@ describe('scorers', () => {
     expect(scores(weighted, 'red', 'SCORER', 'BM25STD.TANH', 'BM25STD_TANH_FACTOR', 9)['a']).toBe(Math.tanh(a / 9));
   });
 
-  test('weights count, tags do not, and an aggregation has the same scores', () => {
+  test('query weights scale scores, tag matches score 0, and FT.AGGREGATE ADDSCORES uses the scorer', () => {
     expect(scores(apart, '(den)=>{$weight: 4} @g:{fox}', 'SCORER', 'TFIDF')['a']).toBe(4);
     expect([scores(apart, '@g:{fox}')['a'], scores(apart, '*')['a']]).toEqual([0, 1]);
     expect(weighted.line('FT.AGGREGATE i cat SCORER DISMAX ADDSCORES')).toEqual([1, ['__score', '3']]);
@@ -92,7 +92,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     ['London, lazy  dog', 'lond* "lazy dog"', '<b>London</b>, <b>lazy</b>  <b>dog</b>'],
     ['İİ ÄPFEL e\\-mail mail', '%apfel% e\\-mail', 'İİ <b>ÄPFEL</b> <b>e\\-mail</b> mail'],
     ['fox dog', '*', 'fox dog'],
-  ])('%s with %s', (text, query, expected) => expect(marked(text, query, 'HIGHLIGHT')).toBe(expected));
+  ])('in "%s", %s is highlighted', (text, query, expected) => expect(marked(text, query, 'HIGHLIGHT')).toBe(expected));
 
   // These are replies of RediSearch 1.2.2.
   test.each([
@@ -107,7 +107,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
       'SUMMARIZE LEN 4 HIGHLIGHT',
       'w28 w29 <b>fox</b> w30 w31 w32... w59 <b>dog</b> w60 w61 <b>Foxes</b>, w62... w98 w99 <b>dog</b> w100 w101... ',
     ],
-  ])('%s', (options, expected) => expect(marked(LONG, 'fox|dog', options)).toBe(expected));
+  ])('%s gives the expected text', (options, expected) => expect(marked(LONG, 'fox|dog', options)).toBe(expected));
 
   test('a summary joins lines and repeats nothing', () => {
     expect(marked('The quick \n fox.', 'fox', 'SUMMARIZE')).toBe('The quick fox.... ');
@@ -136,7 +136,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     expect(server.line('FT.SEARCH j fox HIGHLIGHT')).toMatch(/need RETURN/);
   });
 
-  test('fields with one path each keep their own type and stems, and so does that of SORTBY', () => {
+  test('fields that share a path are highlighted by their own type and stemming, also the SORTBY field', () => {
     const server = withTexts('t AS a TEXT SORTABLE t AS b TEXT NOSTEM t AS c TAG', { k: ['fox foxes'] });
     const fields = (options: string): unknown =>
       (server.line(`FT.SEARCH i fox HIGHLIGHT TAGS [ ] ${options}`) as unknown[])[2];
@@ -144,7 +144,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     expect(fields('SORTBY a')).toEqual(['a', '[fox] [foxes]', 't', '[fox] [foxes]', 'u', 'p', 'g', 'fox']);
   });
 
-  test('long tags around many matches get an error', () => {
+  test('very long highlight tags around many matches give an error instead of a huge reply', () => {
     const server = withTexts('t TEXT', { a: ['fox '.repeat(5000)] });
     const tag = 'x'.repeat(2 ** 20);
     expect(server.call('FT.SEARCH', 'i', 'fox', 'HIGHLIGHT', 'TAGS', tag, tag)).toMatch(

@@ -40,13 +40,13 @@ describe('queries', () => {
     ['@tags:{SPORT} @tags:{ a\\-b | no }', '1', '1'],
     ['*nak* | %%bleu%%', '2 3', '2 3'],
     ['r*', '', ''],
-  ])('%s in dialect 1 and 2', (query, first, second) => {
+  ])('%s finds the expected documents in dialects 1 and 2', (query, first, second) => {
     const numbers = (dialect: number): string =>
       (server.keys(query, 'DIALECT', dialect) as string[]).sort().join(' ').replaceAll('p:', '');
     expect([numbers(1), numbers(2)]).toEqual([first, second]);
   });
 
-  test('the options of FT.SEARCH', () => {
+  test('FT.SEARCH applies LIMIT, SORTBY, VERBATIM, INFIELDS, INKEYS, PARAMS, RETURN and vector clauses', () => {
     expect(server.line('FT.SEARCH i * LIMIT 0 0')).toEqual([3]);
     expect(server.keys('*', 'SORTBY', 'name')).toEqual(['p:2', 'p:1', 'p:3']);
     expect(server.keys('shoe', 'VERBATIM')).toEqual(['p:2']);
@@ -156,7 +156,7 @@ test('a document with several vectors is found once, by its nearest', () => {
   expect(server.indexBytes()).toBe(0);
 });
 
-test('a long text is not split again when only other fields change', () => {
+test('a long text is not tokenized again when only other fields change', () => {
   const server = shop(1);
   server.call('HSET', 'p:4', 'name', 'long '.repeat(1000), 'price', 1);
   expect(server.keys('long @price:[1 1]')).toEqual(['p:4']);
@@ -170,7 +170,7 @@ test('a long text is not split again when only other fields change', () => {
   expect(server.keys('last')).toEqual(['p:4']);
 });
 
-test('many documents, whose numbers are used again', () => {
+test('query counts stay correct when thousands of documents are deleted and their ids are reused', () => {
   const server = new SearchServer({ shards: 1, journalled: false });
   server.line('FT.CREATE i SCHEMA t TAG n NUMERIC w TEXT');
   const write = (n: number): unknown =>
@@ -188,7 +188,7 @@ test('many documents, whose numbers are used again', () => {
   expect([server.call('DBSIZE'), server.indexBytes()]).toEqual([0, 0]);
 });
 
-test('aliases, FT.ALTER, SKIPINITIALSCAN and DD, with their records', () => {
+test('aliases, FT.ALTER, SKIPINITIALSCAN and DD take effect, and are journalled with aliases resolved', () => {
   const server = shop(1);
   server.effects();
   for (const line of [
@@ -276,7 +276,7 @@ test('indexes belong to database 0, whichever the client has selected', () => {
   for (const line of changes) expect(server.line(line), line).toBe('OK');
 });
 
-test('the commands of the indexes are shown only to a user who may use them all', () => {
+test('FT._LIST WITHCODE returns the commands that recreate the indexes, and needs access to their keys', () => {
   const server = new SearchServer();
   server.line('FT.CREATE i PREFIX 1 p: SCHEMA t TEXT');
   for (const alias of ['b', 'a']) server.line(`FT.ALIASADD ${alias} i`);
@@ -300,7 +300,7 @@ test('dropping an index whose definition cannot be read needs the right to all k
   expect(server.line('FT.DROPINDEX later')).toBe('OK');
 });
 
-test('a step of a build ends after the document with which its time is over', () => {
+test('an indexing step ends after the current document once its time slice is used up', () => {
   const server = new SearchServer({ shards: 1 });
   for (let n = 0; n < 100; n++) server.call('HSET', `k${n}`, 't', 'word');
   server.line('FT.CREATE i SCHEMA t TEXT');
@@ -332,7 +332,7 @@ test('an index counts for maxmemory, and eviction sees what it frees', () => {
   expect(server.keys('*')).toEqual(keys.sort());
 });
 
-test('an undo takes back what a query has seen, and restores the definitions', () => {
+test('a rollback reverts index changes that a query has already seen, and restores the index definitions', () => {
   const server = shop(1);
   let undo = server.beginUndoable();
   server.line('HSET p:9 name red');
@@ -415,7 +415,7 @@ test('without memory a query fails, and it works again when there is some', () =
   expect(server.indexBytes()).toBe(0);
 });
 
-test('long JSON values, and paths that need too much work', () => {
+test('long JSON values are indexed, and oversized values and too expensive paths count as indexing failures', () => {
   const server = new SearchServer();
   server.line('FT.CREATE i ON JSON SCHEMA $.t AS t TEXT $.n AS n NUMERIC $.d..*..*..*..*..*..* AS d TAG');
   server.call('JSON.SET', 'long', '$', JSON.stringify({ t: 'some word '.repeat(9999), n: [...Array(9999).keys(), 1] }));

@@ -37,7 +37,7 @@ test.each([
   [8, false],
   [1, true],
   [8, true],
-])('with %i shards (JSON: %s)', async (shards, isJson) => {
+])('after random changes, queries match a brute-force scan, with %i shards (JSON: %s)', async (shards, isJson) => {
   const random = new SeededChoice(SEED + shards);
   const server = new SearchServer({ shards, journalled: false });
   const call = async (...words: (string | number | Buffer)[]) => server.call(...words);

@@ -30,13 +30,13 @@ test.each([
       ell: 0.09569649398326874,
     },
   ],
-])('FT.SUGGET %j', (words, expected) => {
+])('FT.SUGGET %j returns the expected suggestions and scores in order', (words, expected) => {
   const server = new SearchServer();
   for (const [text, score] of Object.entries(SCORES)) server.call('FT.SUGADD', 'a', text, score);
   expect(scored(server, ...words)).toEqual(Object.entries(expected));
 });
 
-test('scores and payloads change, and the key goes with its last suggestion', () => {
+test('FT.SUGADD updates scores and payloads, and deleting the last suggestion deletes the key', () => {
   const server = new SearchServer();
   const before = server.liveBytes();
   const shown = (): unknown => server.line('FT.SUGGET a a WITHSCORES WITHPAYLOADS');
@@ -125,7 +125,7 @@ describe('in a large dictionary', () => {
     expect((server.inSteps('FT.SUGGET a a2 MAX 99999', removeEarlier) as string[]).sort()).toEqual(all);
   });
 
-  test('a client that caches the reply gets that of one moment, and so does a script', () => {
+  test('FT.SUGGET runs atomically for a client with tracking and in a script', () => {
     const caching = server.connect();
     server.runAs(caching, 'CLIENT', 'TRACKING', 'ON');
     expect(withChanges('PING', caching)).toBe('it has too few steps');
@@ -134,7 +134,7 @@ describe('in a large dictionary', () => {
     ]);
   });
 
-  test('a reply has a limit', () => {
+  test('FT.SUGGET rejects a MAX above 10000', () => {
     expect(server.line('FT.SUGGET filled a MAX 10001')).toBe('-ERR a reply can have at most 10000 suggestions');
   });
 });

@@ -23,7 +23,7 @@ describe.each(TYPES)('$type', ({ type, json, blob, squares, invalid }) => {
     ['HASH', 'v', 'HNSW'],
     ['JSON', '$.v', 'HNSW'],
     ['JSON', '$.all[*]', 'FLAT'],
-  ])('on %s at %s with %s', (on, path, algorithm) => {
+  ])('vectors on %s at %s are found with %s, and invalid ones count as indexing failures', (on, path, algorithm) => {
     server.line('FLUSHALL');
     server.line(`FT.CREATE i ON ${on} SCHEMA ${path} AS v VECTOR ${algorithm} 6 TYPE ${type} DIM 3 DISTANCE_METRIC L2`);
     const setJson = (key: string, v: number[]) => server.call('JSON.SET', key, '$', JSON.stringify({ v, all: [v, v] }));

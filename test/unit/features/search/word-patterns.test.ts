@@ -11,7 +11,7 @@ const some = (pieces: readonly string[], max: number): string[] =>
   Array.from({ length: random.between(0, max) }, () => random.one(pieces));
 const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
 
-test('a wildcard fits the words that its regular expression does, and they begin with its prefix', () => {
+test('a wildcard matches the same words as its regular expression, and all of them start with its prefix', () => {
   const sources: Record<string, string> = { a: 'a', '😀': '😀', '*': '.*', '?': '.', '\\*': '\\*' };
   for (let i = 0; i < 5000; i++) {
     const [parts, word] = [some(Object.keys(sources), 5), some(['a', 'a', '😀', '*'], 6).join('')];

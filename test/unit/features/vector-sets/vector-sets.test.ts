@@ -68,7 +68,7 @@ describe('a search of a large set', () => {
     expect(call(server, 'EXEC')).toEqual([reply]);
   });
 
-  test('finds each lasting element once while others come and go', () => {
+  test('returns each unchanged element exactly once while others are removed and added', () => {
     renew();
     const { reply } = inSteps(server, ALL, (step) => {
       // Remove and re-add the elements, so that an element moves to a row that the search has not reached yet.
@@ -80,7 +80,7 @@ describe('a search of a large set', () => {
     expect(names.filter((name) => /^e(1[0-8]|[1-9])\d\d$/.test(name))).toEqual(namesUpTo(1900).slice(100));
   });
 
-  test('begins again if the key gets another set, and ends although that goes on', () => {
+  test('restarts if the key is replaced, and terminates even if that happens in every step', () => {
     renew();
     fill(server, 'small', 3);
     const rename = (step: number) => step === 3 && server.run('RENAME', 'small', 'v');
@@ -94,7 +94,7 @@ describe('a search of a large set', () => {
     });
   });
 
-  test('replies with nothing of a set that has expired or was replaced in any step, also the last', () => {
+  test('returns no element of a set that expires or is replaced in any step, including the last', () => {
     const FIRST = 'VSIM v VALUES 2 1 0 COUNT 500';
     renew();
     const { steps } = inSteps(server, FIRST, () => {});
@@ -113,7 +113,7 @@ describe('a search of a large set', () => {
     ['VREM v e0', ['e1', 'e2']],
     ['VSETATTR v e1 {}', ['e0', 'e2']],
     ['VADD v VALUES 2 0 1 e0 NOQUANT', ['e1', 'e2']],
-  ])('shows %s between its steps to a client that caches the reply', (change, first) => {
+  ])('reflects a concurrent %s in its reply to a client with tracking', (change, first) => {
     const firstOf = (session = server.connect()): string[] => {
       renew();
       const write = (step: number) => step === 4 && server.run(...change.split(' '));
@@ -144,7 +144,7 @@ describe('a search of a large set', () => {
     expect((call(server, 'VLINKS', 'filled', 'e0') as string[][])[0].sort()).toEqual(namesUpTo(17).slice(1).sort());
   });
 
-  test('has its names in order in ranges that span many leaves of the tree', () => {
+  test('VRANGE returns the names in order across many leaves of the tree', () => {
     const names = namesUpTo(2000).sort();
     expect(call(server, 'VRANGE', 'filled', '-', '+')).toEqual(names);
     expect(call(server, 'VRANGE', 'filled', `(${names[99]}`, '+', 1000)).toEqual(names.slice(100, 1100));
@@ -172,7 +172,7 @@ describe('a set', () => {
     expect(liveBytes(server)).toBe(empty);
   });
 
-  test('takes the most dimensions, and refuses sizes that it cannot have before it allocates', () => {
+  test('accepts 65536 dimensions and huge counts, and rejects oversized arguments', () => {
     const server = new InProcess();
     const blob = (dimensions: number): Buffer => Buffer.from(new Float32Array(dimensions).fill(1).buffer);
     const HUGE = '9223372036854775807';

@@ -47,7 +47,7 @@ describe('a vector set', () => {
     };
   }
 
-  test('is scanned until it has links, and then searched with the given EF', () => {
+  test('is searched exhaustively until its HNSW graph is built, and then with the given EF', () => {
     const { server, ks, add, hits, info } = filled();
     const truth = hits('TRUTH');
     expect(hits('EF', 16)).toEqual(truth);
@@ -111,7 +111,7 @@ describe('a vector set', () => {
     expect(usedBytes()).toBe(0);
   });
 
-  test('is no longer linked once the freeing of it has begun', () => {
+  test('is removed from the graph builder as soon as its incremental freeing begins', () => {
     const { server, ks } = filled();
     server.call('UNLINK', 'v');
     expect(ks.freeDropped(10)).toBe(true);
@@ -137,7 +137,7 @@ describe('a vector set', () => {
     }
   });
 
-  test('gets its links during a snapshot, which keeps none of them', () => {
+  test('has its graph built during a snapshot without copy-on-write of the links', () => {
     const { server, ks } = filled(2000);
     const [snapshot] = server.access.snapshots;
     snapshot.begin();
@@ -149,7 +149,7 @@ describe('a vector set', () => {
     expect(checkGraphs(ks.arena)).toMatchObject([{ linked: 2000 }]);
   });
 
-  test('keeps its graph when all its blocks move', () => {
+  test('keeps its graph when defragmentation moves all its blocks', () => {
     const { ks, add, hits } = filled(2000);
     linkAll(ks.arena);
     const before = [hits('EF', 16), checkGraphs(ks.arena)];
@@ -199,7 +199,7 @@ describe('an index', () => {
   };
   const KNN = '*=>[KNN 10 @v $b]';
 
-  test('with HNSW is scanned until it has links, and one with FLAT always', () => {
+  test('is searched exhaustively until its HNSW graph is built, and has no graph with FLAT', () => {
     for (let i = 0; i < 2 * COUNT; i++) server.call('HSET', `d${i}`, 'v', nextBlob(), 'n', i);
     create('flat', 'FLAT');
     create('i', 'HNSW', 'M 6 EF_CONSTRUCTION 50');
@@ -234,14 +234,14 @@ describe('an index', () => {
       );
   });
 
-  test('is exact under a narrow filter and with ADHOC_BF, and finds enough under a wide one', () => {
+  test('is exact with a selective filter or ADHOC_BF, and returns K hits with a broad filter', () => {
     expect(recall('i', '@n:[0 200]=>[KNN 10 @v $b]')).toBe(1);
     expect(recall('i', '@n:[0 4000]=>[KNN 10 @v $b HYBRID_POLICY ADHOC_BF]')).toBe(1);
     for (const keys of hits('i', '@n:[0 2000]=>[KNN 10 @v $b]'))
       expect(keys.filter((key) => Number(key.slice(1)) <= 2000)).toHaveLength(10);
   });
 
-  test('finds more of a range with a greater EPSILON, and each document once', () => {
+  test('has a higher range query recall with a greater EPSILON, and returns each document once', () => {
     const range = (epsilon: number): string => `@v:[VECTOR_RANGE 10.5 $b]=>{$EPSILON: ${epsilon}}`;
     expect(recall('i', range(0.01))).toBeLessThan(1);
     expect(recall('i', range(2))).toBe(1);

@@ -109,7 +109,7 @@ test('a file of other vectors, or of mostly deleted ones, restores nothing', asy
   }
 });
 
-test('equal vectors each get the links of one node', async () => {
+test('all nodes are restored when the table contains duplicate vectors', async () => {
   const next = clustered(random, DIMENSIONS);
   const vectors = Array.from({ length: COUNT / 2 }, next);
   const first = shuffledTable('L2', next, [...vectors, ...vectors]);

@@ -27,7 +27,7 @@ test('a sixteenth of the rows of each layer are in the next', () => {
 });
 
 test.each(METRICS)(
-  'the estimates by %s are near the distances, with both kernels and for both kinds of rows',
+  'quantized %s distances are close to the exact ones, with both kernels and for both kinds of rows',
   (metric) => {
     for (const dimensions of [5, 32, 70]) {
       let count = 0;
@@ -54,7 +54,7 @@ test.each(METRICS)(
 
 describe('a graph', () => {
   test.each([...METRICS.map((metric) => [metric, 0] as const), ['COSINE', 3], ['L2', 1000]] as const)(
-    'finds nearly all by %s with the offset %i, and with less work than a scan',
+    'has over 95% recall by %s with the data offset %i, in less than half the steps of a scan',
     (metric, offset) => {
       const table = new Table(metric, clustered(random, DIMENSIONS, offset), 2 * COUNT);
       expect(table.recall()).toBe(1);
@@ -70,7 +70,7 @@ describe('a graph', () => {
     },
   );
 
-  test('reaches the rows at the edge of a cluster whose centre is near to all', () => {
+  test('keeps over 98% of the rows reachable when all vectors share a common centre', () => {
     const random = randomNumbers(3);
     const [centre, ...topics] = Array.from({ length: 1001 }, () => Float64Array.from({ length: 256 }, random));
     const next = (): Float64Array => {
@@ -98,7 +98,7 @@ describe('a graph', () => {
     for (const i of [1, 2]) expect(recalls[i][1]).toBeGreaterThan(recalls[i - 1][1] + 0.03);
   });
 
-  test('begins with a high row, and allocates no more than it announces', () => {
+  test('allocates about growthBytes at most, even for high row numbers, and nothing while it links', () => {
     const table = new Table('L2', undefined, MIN_GRAPH_ROWS);
     expect(rows.openGraph(table.root)).toBeNull();
     for (const row of [100_000, MIN_GRAPH_ROWS, 199_999, 200_500, 5]) {
@@ -114,7 +114,7 @@ describe('a graph', () => {
     expect(arena.liveBlocks()).toBe(4);
   });
 
-  test('gives counts, filters and ranges all their results, and narrow filters the exact ones', () => {
+  test('has over 95% recall for counts, filters and ranges, and is exact for selective filters', () => {
     const table = new Table('L2');
     linkAll(arena);
     const requests: Request[] = [
@@ -143,7 +143,7 @@ describe('a graph', () => {
     ],
   };
 
-  test.each(Object.keys(HARD))('loses nothing with %s', (name) => {
+  test.each(Object.keys(HARD))('has over 99% recall with %s', (name) => {
     const table = new Table(...HARD[name]);
     linkAll(arena);
     checkGraphs(arena);
@@ -187,7 +187,7 @@ describe('changes', () => {
     expect(table.graph.get(GRAPH.restarts)).toBe(+(pause === COUNT && !isReplaced));
   });
 
-  test('a search that meets a restart of the graph scans', () => {
+  test('a search falls back to an exact scan if the graph is rebuilt meanwhile', () => {
     const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, { m: 4, efConstruction: 8 });
     linkAll(arena);
     const query = table.next();

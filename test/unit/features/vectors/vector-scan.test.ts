@@ -133,7 +133,7 @@ describe.each([
     release(table);
   });
 
-  it.each(METRICS)('needs few true distances by %s, also if the vectors have a large common part', (metric) => {
+  it.each(METRICS)('computes few exact distances by %s, even if the vectors share a large component', (metric) => {
     const next = (dimensions: number) => vectorOf(dimensions, (i) => (i === 0 ? 30 : 0) + random());
     const table = fill(metric, 64, 2000, next);
     expect(search(table, next(64), 10, kernel).visits).toBeLessThan(200);

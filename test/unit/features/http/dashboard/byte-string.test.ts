@@ -54,7 +54,7 @@ describe('parsing console lines', () => {
     ['set "a', null],
     ['set "a"b', null],
     ["set 'a", null],
-  ])('%s', (line, words) => {
+  ])('%s is split into words, or rejected for invalid quoting', (line, words) => {
     expect(wordsOf(line)).toEqual(words);
   });
 });

@@ -106,7 +106,7 @@ describe('rates between two snapshots', () => {
     expect(shardRates(idle, idle)[0].syncMicros).toBeNull();
   });
 
-  test('latch figures are those of the time between, and an idle server has no commands per hold', () => {
+  test('latch rates are differences between two snapshots, and commands per hold is null when idle', () => {
     const fields = ['latch_holds', 'latch_commands', 'latch_spin_usec', 'eventloop_duration_sum', 'latch_wait_usec'];
     const info = (...values: number[]) => fields.map((field, i) => `${field}:${values[i]}`);
     const [before, now] = [snapshot(0, info(10, 10, 5, 100, 1e6)), snapshot(2, info(20, 170, 255, 1100, 7e6))];

@@ -51,7 +51,7 @@ test('a Raft leader shows its replicas beside its followers', () => {
   ]);
 });
 
-test('a replica stands between its master and its own replicas', () => {
+test('a replica is shown below its master and above its own replicas', () => {
   const info = infoOf(
     ...['role:slave', 'tcp_port:2', 'master_host:a', 'master_port:1', 'master_link_status:down'],
     ...['master_repl_offset:100', 'slave_priority:100', 'slave0:ip=c,port=3,state=online,offset=60,lag=1'],

@@ -42,7 +42,7 @@ describe.each(SECTIONS)('$title', ({ inputs, answers, examples, run }) => {
   });
 });
 
-test.each(['FLUSHALL', 'FT.DROPINDEX i'])('a cursor does not come back with the same index after %s', (line) => {
+test.each(['FLUSHALL', 'FT.DROPINDEX i'])('a cursor stays invalid after %s and recreating the index', (line) => {
   fill();
   const lines = ['FT.AGGREGATE i * WITHCURSOR COUNT 1', line, DATA[0], 'FT.CURSOR READ i <id>'];
   expect(runLines(server, lines.join(' ; '))).toEqual(['ERROR Cursor not found']);
