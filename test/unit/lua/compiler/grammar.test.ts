@@ -36,7 +36,7 @@ test.each([
   ['arguments beside variables', `${locals(199)} f(${many(60, () => '1', ',')})`, `${TOO_COMPLEX} '1'`],
   ['100,000 items of a table', `x = {${'1,'.repeat(1e5)}}`, 'accepted'],
   ['100,000 branches', `if a then ${'elseif a then '.repeat(1e5)} end`, 'accepted'],
-])('%s', (_, source, message) => {
+])('the compiler enforces the limits of Lua 5.1: %s', (_, source, message) => {
   expect(messageOf(source)).toBe(message === 'accepted' ? message : `test:1: ${message}`);
 });
 

@@ -13,7 +13,7 @@ describe('strings', () => {
     ['[==[ ]] ]=] [[ \\n ]==]', ' ]] ]=] [[ \\n '],
     ['[[]]', ''],
     ['[=[]]=]', ']'],
-  ])('%j', (source, value) => {
+  ])('%j is decoded to the expected bytes', (source, value) => {
     expect(constantOf(source)).toBe(value);
   });
 
@@ -28,7 +28,7 @@ describe('strings', () => {
     ['x "a\0b"  "c"', 'accepted'],
     ['x = 1 "a\\nb\0c"', `test:1: unexpected symbol near '"a\nb'`],
     ['x = 1 [==[\na]==]', "test:2: unexpected symbol near '[==[a]==]'"],
-  ])('%j', (source, message) => {
+  ])('%j gives the expected syntax error, or none', (source, message) => {
     expect(messageOf(source)).toBe(message);
   });
 });
@@ -45,7 +45,7 @@ describe('numbers', () => {
     ['0X1p4', 16],
     ['08', 8],
     ['3\0+5', 3],
-  ])('%j', (source, value) => {
+  ])('%j has the expected value', (source, value) => {
     expect(constantOf(source)).toBe(value);
   });
 
@@ -60,7 +60,7 @@ describe('numbers', () => {
 });
 
 describe('other tokens', () => {
-  test('comments', () => {
+  test('line comments and long comments are skipped', () => {
     expect(treeOf('--a\nx = 1 --[[ b\n]] y = 2 --[==[ ]] ]==] z = --[=\n 3 --')).toBe(
       '{set x = 1} {set y = 2} {set z = 3}',
     );
@@ -74,7 +74,7 @@ describe('other tokens', () => {
     // Lua uses the token value 0 for "no token", so the message for a NUL byte has no "near" part.
     ['x = \0', 'test:1: unexpected symbol'],
     ['\r\n\n\r\n\r =', "test:4: unexpected symbol near '='"],
-  ])('%j', (source, message) => {
+  ])('%j is reported as an unexpected symbol', (source, message) => {
     expect(messageOf(source)).toBe(message);
   });
 });

@@ -16,7 +16,7 @@ describe('expressions', () => {
     ['{1, a = 2, [b] = 3; f(), }', '<1 "a"=2 b=3 (f)>'],
     ['{a, a == b, f"="}', '<a (== a b) (f "=")>'],
     ['function(a, ...) return ... end', '(function a1 ... {return ...})'],
-  ])('%s', (source, tree) => {
+  ])('%s parses to the expected tree', (source, tree) => {
     expect(expressionTree(source)).toBe(tree);
   });
 });
@@ -29,7 +29,7 @@ describe('statements', () => {
     ['if a then b() elseif c then else d() end', '{if a {(b)} elseif c  else {(d)}}'],
     ['for i = 1, 2, 3 do end for k, v in a, b do end', '{for i1 = 1 2 3 } {for k2 v3 in a b }'],
     ['return;', '{return}'],
-  ])('%s', (source, tree) => {
+  ])('%s parses to the expected tree', (source, tree) => {
     expect(treeOf(source)).toBe(tree);
   });
 
@@ -49,7 +49,7 @@ describe('statements', () => {
     ['function f(a,) end', "test:1: <name> or '...' expected near ')'"],
     ['return 1 x = 2', "test:1: '<eof>' expected near 'x'"],
     ['a:b = 1', "test:1: function arguments expected near '='"],
-  ])('%j', (source, message) => {
+  ])('%j gives the expected syntax error', (source, message) => {
     expect(messageOf(source)).toBe(message);
   });
 });
@@ -66,7 +66,7 @@ describe('names', () => {
     ['function f(...) return arg end', '{set f = (function  arg1=... {return arg1})}'],
     ['function f(...) return arg, ... end', '{set f = (function  ... {local arg1 =} {return arg1 ...})}'],
     ['function f(...) end', '{set f = (function  ... )}'],
-  ])('%s', (source, tree) => {
+  ])('%s resolves each name to the right variable', (source, tree) => {
     expect(treeOf(source)).toBe(tree);
   });
 
@@ -101,11 +101,11 @@ describe('line numbers', () => {
     ['return {\na\n,b\n}', { items: [{ value: { line: 3 } }, { value: { line: 4 } }] }],
     ['return {[\na]\n=b\n}', { items: [{ line: 3, key: { line: 2 }, value: { line: 3 } }] }],
     ['return (a\n)\n.b', { line: 3, object: { line: 2 } }],
-  ] as [string, object][])('%j', (source, lines) => {
+  ] as [string, object][])('%j has the expected line number in each node', (source, lines) => {
     expect(returned(source)).toMatchObject(lines);
   });
 
-  test('of loops and assignments', () => {
+  test('are recorded in the nodes of loops and assignments', () => {
     expect(parse('for i = 1,\n2\ndo end', 'test').main.body[0]).toMatchObject({ line: 3 });
     expect(parse('for a in\nb\ndo end', 'test').main.body[0]).toMatchObject({ line: 2 });
     expect(parse('a.b\n=\n1', 'test').main.body[0]).toMatchObject({
@@ -123,7 +123,7 @@ describe('long chains', () => {
     ['a', '+a', 'left'],
     ['a', '.a', 'object'],
     ['a', '()', 'callee'],
-  ] as const)('%s followed by 100,000 times %s', (first, part, side) => {
+  ] as const)('%s followed by 100,000 times %s parses without a stack overflow', (first, part, side) => {
     const statement = parse(`return ${first}${part.repeat(COUNT)}`, 'test').main.body[0]!;
     type Chain = { [side in string]?: Chain };
     let inner = (statement as unknown as { values: Chain[] }).values[0]?.[side];

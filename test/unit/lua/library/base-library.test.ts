@@ -53,7 +53,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["collectgarbage('all')", `${AT}bad argument #1 to 'collectgarbage' (invalid option 'all')`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 

@@ -26,7 +26,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ['bit.lshift(1)', `${AT}bad argument #2 to 'lshift' (number expected, got no value)`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 

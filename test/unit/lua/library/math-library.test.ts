@@ -24,7 +24,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ['return math.deg(math.pi), math.rad(180) == math.pi, math.huge', [180, true, Number.POSITIVE_INFINITY]],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
@@ -46,7 +46,7 @@ describe('random numbers', () => {
     ['math.random(0)', "bad argument #1 to 'random' (interval is empty)"],
     ['math.random(2, 1)', "bad argument #2 to 'random' (interval is empty)"],
     ['math.random(1, 2, 3)', 'wrong number of arguments'],
-  ])('%s', (source, text) => {
+  ])('%s is an error', (source, text) => {
     expect(resultsOf(source)).toBe(AT + text);
   });
 });

@@ -149,7 +149,7 @@ test.each([
   ['rep', ['ab', 2 ** 30], 'not enough memory'],
   ['byte', ['a'.repeat(9000), 1, -1], 'stack overflow (string slice too long)'],
   ['dump', [1], "bad argument #1 to 'dump' (function expected, got number)"],
-] as [string, LuaValue[], string][])('%s(%j): %s', (name, args, message) => {
+] as [string, LuaValue[], string][])('%s(%j) reports: %s', (name, args, message) => {
   expect(errorOf(name, ...args)).toBe(message);
 });
 
@@ -159,7 +159,7 @@ test('results above the max string length are errors', () => {
   expect(errorOf('gsub', 'a', 'a', '%0%0'.repeat(1e5))).toBe('no error');
 });
 
-test('patterns of a hundred thousand items', () => {
+test('patterns of a hundred thousand items match without a stack overflow', () => {
   const count = 1e5;
   expect(call('find', 'a'.repeat(count), 'a?'.repeat(count))).toEqual([1, count]);
   expect(call('find', 'a'.repeat(count), 'a-'.repeat(count))).toEqual([1, 0]);

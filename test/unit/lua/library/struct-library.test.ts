@@ -38,7 +38,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["struct.size('s')", `${AT}bad argument #1 to 'size' (option 's' has no fixed size)`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
@@ -54,7 +54,7 @@ test('integers of every size round-trip', () => {
 });
 
 describe('published vulnerabilities', () => {
-  test('CVE-2018-11219: sizes that do not fit into an integer', () => {
+  test('CVE-2018-11219: sizes and offsets that overflow an integer are errors', () => {
     expect(resultsOf("struct.pack('>I2147483648', '10')")).toBe(`${AT}integral size overflow`);
     expect(resultsOf("struct.unpack('c2147483647', 'abc')")).toBe(
       `${AT}bad argument #2 to 'unpack' (data string too short)`,
@@ -67,7 +67,7 @@ describe('published vulnerabilities', () => {
     );
   });
 
-  test('CVE-2020-14147: a number in a format that overflows while it is read', () => {
+  test('CVE-2020-14147: a size in a format string that exceeds int32 is an error', () => {
     for (const number of ['2147483648', '4294967297', '99999999999999999999999']) {
       expect(resultsOf(`struct.size('c${number}')`)).toBe(`${AT}integral size overflow`);
     }

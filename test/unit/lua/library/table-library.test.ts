@@ -37,7 +37,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["table.sort({}, 'x')", `${AT}bad argument #2 to 'sort' (function expected, got string)`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 

@@ -9,6 +9,6 @@ test.each<[list: number[], length: number]>([
   [[0, 2, 0, 4], 0],
   [[1, 2, 3, 0, 0], 3],
   [[0, 0], 0],
-])('%j: %i', (list, length) => {
+])('a table filled in order with %j (0 is nil) has the length %i', (list, length) => {
   expect(grownLength(list.map((one) => one || undefined))).toBe(length);
 });

@@ -94,7 +94,7 @@ test('numberOf returns numbers unchanged, and undefined for booleans and nil', (
   expect([numberOf(1.5), numberOf(true), numberOf(undefined)]).toEqual([1.5, undefined, undefined]);
 });
 
-test('a number of a million digits', () => {
+test('numbers of a million digits are parsed, and overflow to infinity or saturate', () => {
   expect(numberOf('1'.repeat(1e6))).toBe(1 / 0);
   expect(numberOf(`${'1'.repeat(1e6)}x`)).toBe(undefined);
   expect(numberOf(`0x1${'0'.repeat(1e6)}p-4000000`)).toBe(1);

@@ -25,7 +25,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["return pcall(string.rep, 'x', 2 ^ 30)", [false, 'not enough memory']],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
@@ -81,7 +81,7 @@ describe('killing a script', () => {
     "xpcall(function() error('x') end, function() while true do end end)",
     'while true do pcall(error) end',
     'table.sort({3, 1, 2}, function() while true do end end)',
-  ])('%s', (source) => {
+  ])('terminates %s', (source) => {
     const f = compile(source, 'user_script', LIBRARY);
     let looks = 0;
     run.mayGoOn = () => ++looks < 5;

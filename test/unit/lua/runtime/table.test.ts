@@ -185,10 +185,10 @@ test('values in the middle are inserted and removed', () => {
   );
 });
 
-describe('a million elements', () => {
+describe('a table with very many elements', () => {
   const MILLION = 1_000_000;
 
-  test('in a sequence, filled from either end', () => {
+  test('stores a sequence of a million in its array part, whichever end it is filled from', () => {
     const table = sequence(MILLION);
     expect([table.length(), table.get(MILLION), table.get(MILLION + 1)]).toEqual([MILLION, MILLION, undefined]);
     const reversed = new LuaTable();
@@ -196,7 +196,7 @@ describe('a million elements', () => {
     expect(reversed.array).toHaveLength(MILLION);
   });
 
-  test('as fields, each removed by a new traversal', () => {
+  test('can be emptied by starting a new traversal for each removal', () => {
     const table = new LuaTable();
     const size = MILLION / 20;
     for (let i = 0; i < size; i++) table.set(`field${i}`, i);

@@ -72,7 +72,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["return cjson.decode(string.rep('[', 1001))", `${AT}Found too many nested data structures (1001) at character 1001`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
@@ -102,7 +102,7 @@ describe('settings', () => {
     ],
     ["cjson.encode_keep_buffer('x')", `${AT}bad argument #1 to 'encode_keep_buffer' (invalid option 'x')`],
     ['cjson.encode_max_depth(1, 2)', `${AT}bad argument #2 to 'encode_max_depth' (found too many arguments)`],
-  ])('%s', (source, expected) => {
+  ])('%s gives the expected result or error', (source, expected) => {
     expect(resultsOf(source)).toEqual(expected);
   });
 
@@ -131,7 +131,7 @@ test('encode and decode round-trip', () => {
   );
 });
 
-test('strings that are longer than the buffer', () => {
+test('strings that are longer than the buffer round-trip', () => {
   for (const length of [8191, 8192, 8193, 65_535, 65_537, 300_000]) {
     for (const piece of ['x', '\x01"', 'ab/\xe9']) {
       const text = piece.repeat(length).slice(0, length);

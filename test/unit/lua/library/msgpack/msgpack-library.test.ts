@@ -47,7 +47,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ["cmsgpack.unpack_one('\\1', -1)", `${AT}Invalid request to unpack with offset of -1 and limit of 1.`],
 ];
 
-test.each(CASES)('%s', (source, expected) => {
+test.each(CASES)('%s gives the expected result or error', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
