@@ -89,7 +89,7 @@ describe('LastView', () => {
     for (const [i, view] of made.entries()) expect(views.of(buffers[i])).toBe(view);
   });
 
-  it('lets go of a long buffer that was not the last one', () => {
+  it('forgetLongViews drops the cached view of a long buffer that was not used last', () => {
     const views = new LastView();
     const long = Buffer.alloc(LONG_BUFFER_BYTES + 1);
     const view = views.of(long);

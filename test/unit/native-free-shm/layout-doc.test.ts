@@ -32,7 +32,7 @@ describe('layout', () => {
     for (let i = 0; i < 3; i++) expect(Number(rows[i][4])).toBeLessThanOrEqual([57, 105, 297][i]);
   });
 
-  it('the first page of a run and the pages of a slab have their numbers at the same bit', () => {
+  it('SLAB_PAGE_SHIFT equals RUN_PAGES_SHIFT', () => {
     expect(SLAB_PAGE_SHIFT).toBe(RUN_PAGES_SHIFT);
   });
 

@@ -113,7 +113,7 @@ describe('Arena.reserve', () => {
     );
   });
 
-  it('keeps its guarantee in the tightest case', () => {
+  it('guarantees the largest reservation that it grants, with contiguous or scattered free slabs', () => {
     const random = seeded(1);
     const slab = 65_536;
     for (const slabs of [70, 76, 90, 400, 600]) {

@@ -168,7 +168,7 @@ describe('arena', () => {
     expect(checkMemory(memory).liveBlocks).toBe(0);
   });
 
-  it('knows which blocks can be reused for another length', () => {
+  it('fits accepts a length of the same size class, or from half to all of a long block', () => {
     const arena = new Arena(createArenaMemory(4 * MIB));
     const small = arena.allocate(40);
     expect([32, 33, 48, 49].map((bytes) => arena.fits(small, bytes))).toEqual([false, true, true, false]);

@@ -47,7 +47,7 @@ it('a planted fault is detected: a live page is returned to the system', () => {
   expect(() => shareAPool(1, onePageMore)).toThrow(/was overwritten|was written/);
 });
 
-it('a reservation holds although another arena takes every free page meanwhile', () => {
+it('reserved memory can be allocated even if another arena takes every free page meanwhile', () => {
   const memory = createPoolMemory(24 * MIB);
   const user = new PoolUser(memory, seeded(2));
   const greedy = new Arena(createArenaIn(memory));
@@ -65,7 +65,7 @@ it('a reservation holds although another arena takes every free page meanwhile',
   user.check();
 });
 
-it.each([13, 20, 30])('a reservation holds after one of %i MiB has failed', (mebibytes) => {
+it.each([13, 20, 30])('a reservation stays valid after a later one of %i MiB has failed', (mebibytes) => {
   const memory = createPoolMemory(24 * MIB);
   const [arena, greedy] = [0, 1].map(() => new Arena(createArenaIn(memory)));
   expect([arena.reserve(2 * MIB), arena.reserve(mebibytes * MIB, MIB)]).toEqual([true, false]);
@@ -82,7 +82,7 @@ it('a long reservation succeeds although clean and dirty runs alternate', () => 
   expect(arena.reserve(4 * MIB)).toBe(true);
 });
 
-it('what one arena frees serves the next, so no more pages become resident', () => {
+it('pages that one arena frees are reused by the next, so resident memory does not grow', () => {
   const memory = poolOfOneSegment(256 * MIB);
   for (const bytes of [100, 3000, 100_000, 100, 16 * MIB]) {
     const arena = new Arena(createArenaIn(memory));
@@ -100,7 +100,7 @@ it('a block that is a little longer than the one just freed gets its pages', () 
   expect(arena.pool.residentBytes()).toBe(52 * MIB);
 });
 
-it('only arenas that may do so get spare pages', () => {
+it('only arenas created with usesSpare can allocate spare pages', () => {
   const memory = createPoolMemory(8 * MIB, 16 * MIB);
   const [data, store] = [false, true].map((usesSpare) => new Arena(createArenaIn(memory, usesSpare)));
   data.allocate(7 * MIB);
@@ -110,7 +110,7 @@ it('only arenas that may do so get spare pages', () => {
   expect(() => data.allocate(2 * MIB)).toThrow(ArenaFullError);
 });
 
-it('a large reservation ends with trim, and an arena cannot release the long block of another', () => {
+it('trim releases a large reservation, and an arena cannot release the long block of another', () => {
   const memory = poolOfOneSegment(64 * MIB);
   const [one, other] = [0, 1].map(() => new Arena(createArenaIn(memory)));
   expect([one.reserve(25 * MIB), other.reserve(25 * MIB)]).toEqual([true, false]);
@@ -119,7 +119,7 @@ it('a large reservation ends with trim, and an arena cannot release the long blo
   expect(() => one.release(other.allocate(MIB))).toThrow(/not a live block/);
 });
 
-it('pages that the system does not take stay dirty', () => {
+it('pages stay dirty if returning them to the operating system fails', () => {
   const arena = new Arena(createArenaIn(createPoolMemory(8 * MIB)));
   arena.release(arena.allocate(MIB));
   expect([arena.pool.purge(MIB, () => false), arena.pool.sizes().dirtyBytes]).toEqual([0, MIB]);

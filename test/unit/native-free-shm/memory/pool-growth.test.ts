@@ -28,7 +28,7 @@ function refusedPool() {
   return { memory, arena, blocks, pool: arena.pool, allow: refuseGrowth(memory) };
 }
 
-it('commits nothing at first, and then at most twice its data, and a quarter of that for logs', () => {
+it('commits almost no memory at first, and then at most about 2.5 times the live data', () => {
   const memory = createPoolMemory(50 * GIB, 256 * MIB);
   const arena = new Arena(createArenaIn(memory));
   expect(committedBytes(memory)).toBeLessThan(MIB / 16);
@@ -50,7 +50,7 @@ it('prefaulting opens the next segment, so that no command has to', () => {
   expect(arena.pool.prefault(MIB)).toBe(MIB);
 });
 
-it.each(['u8', 'i32', 'f64', 'buf', 'view'] as const)('a thread finds a new segment in `%s` without asking', (kind) => {
+it.each(['u8', 'i32', 'f64', 'buf', 'view'] as const)('the `%s` views see segments added by another thread', (kind) => {
   const memory = createArenaIn(createPoolMemory(GIB));
   const [early, other] = [new Arena(structuredClone(memory)), new Arena(memory)];
   for (const bytes of [16 * MIB, 64 * MIB, 16 * MIB]) {
@@ -87,7 +87,7 @@ it('a reservation fails while the system refuses, and succeeds when it grants ag
   await waitUntil('the pool grows', () => arena.reserve(1000));
 });
 
-it('logs have spare pages when the system refuses, whatever snapshots take, until the data makes room', () => {
+it('when the OS denies memory, logs still get spare pages, whatever snapshots use, until data is freed', () => {
   const { memory, arena, blocks, pool } = refusedPool();
   const store = new Arena(createArenaIn(memory, true));
   expect([pool.isTight, pool.shareBytes]).toEqual([false, Infinity]);
@@ -101,13 +101,13 @@ it('logs have spare pages when the system refuses, whatever snapshots take, unti
   expect(pool.isTight).toBe(false);
 });
 
-it('a pool that has not even got spare pages is tight', () => {
+it('a pool reports isTight and fails reservations if the OS denies its first memory', () => {
   const memory = createPoolMemory(GIB, 256 * MIB);
   refuseGrowth(memory);
   expect([new Arena(createArenaIn(memory)).reserve(1000), PagePool.of(memory).isTight]).toEqual([false, true]);
 });
 
-it('a snapshot keeps short blocks in spare pages, and gives up at one that does not fit', () => {
+it('when the OS denies memory, a snapshot copies blocks to spare pages, and aborts when they run out', () => {
   const { memory, arena, blocks } = refusedPool();
   const snapshot = new CopyOnWriteStore(createCopyOnWriteMemory(memory), arena);
   snapshot.begin();

@@ -41,7 +41,7 @@ it('prefaults no more than the data may grow or a sixteenth of it, and stops at 
   expect(work(200)).toBe(6);
 });
 
-it('returns pages that nobody has needed for two seconds, and keeps those that come and go', () => {
+it('returns pages to the OS after two seconds without use, and keeps those that were reused meanwhile', () => {
   const { arena, work } = setUp();
   arena.release(arena.allocate(100 * MIB));
   expect(work(2000)).toBe(100);

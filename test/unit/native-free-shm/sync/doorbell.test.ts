@@ -71,7 +71,7 @@ test('a wake-up during a poll causes another poll', async () => {
   owner.bell.close();
 });
 
-test('a late notify wakes the owner needlessly and does no harm', async () => {
+test('a late notify causes one spurious poll, and later wake-ups still work', async () => {
   const owner = await sleeping();
   Atomics.notify(owner.words, DOORBELL_WORDS);
   await owner.until(() => owner.polls === 2 && owner.state === ASLEEP);

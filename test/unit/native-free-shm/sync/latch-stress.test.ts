@@ -91,7 +91,7 @@ test('an operation that needs all latches succeeds while other threads keep them
   expect(reports[3].maxFailures).toBeLessThan(100);
 });
 
-test('sharers see no change, and a holder among them loses no wake-up and does not starve', {
+test('readers see no change under a shared latch, and a writer loses no wake-up and does not starve', {
   timeout: stressTimeout(1),
 }, async () => {
   const reader: Thread = { pick: 'some', reads: 1, spinMicros: 20, failuresBeforePriority: 3 };

@@ -20,7 +20,7 @@ function setUp() {
   return { heartbeats, held: of(HOLDER), watched: of(WATCHER), watch: new LatchWatch(of(WATCHER), heartbeats, 1000) };
 }
 
-test('beats are counted, and ages are correct even when the 31 bits of the clock wrap', () => {
+test('heartbeats are counted, and their ages are correct even when the 31-bit clock wraps', () => {
   const { heartbeats } = setUp();
   expect(heartbeats.ageMs(HOLDER, 1e12)).toBe(0);
   for (const startMs of [1, 1_700_000_000_000, 0x80000000 * 800 - 50, 0x80000000 * 800, 1234567.75]) {
@@ -35,7 +35,7 @@ test('beats are counted, and ages are correct even when the 31 bits of the clock
   }
 });
 
-test('no thread spins for a holder whose event loop does not run', () => {
+test('a thread stops spinning for a latch whose holder has no recent heartbeat', () => {
   const { heartbeats, held, watched } = setUp();
   const longMicros = 100_000;
   expect(held[0].tryAcquire()).toBe(true);

@@ -79,10 +79,10 @@ describe('one latch', () => {
   });
 });
 
-describe('sharers', () => {
+describe('readers in shared mode', () => {
   const numbers = [1, 2, 34, 32];
 
-  test('are there together, and keep a holder out until the last has left', () => {
+  test('hold the latch together, and exclude a writer until the last one releases it', () => {
     const fleet = new Fleet(numbers, 1);
     const [holder, ...sharers] = fleet.latches.map(([latch]) => latch);
     for (const sharer of sharers) expect([sharer.tryShare(), sharer.held()]).toEqual([true, true]);
@@ -96,7 +96,7 @@ describe('sharers', () => {
     expect([holder.holder(), holder.enqueue()]).toEqual([0, true]);
   });
 
-  test('stay out while the latch is held or wanted, and see that it is wanted', () => {
+  test('cannot acquire a latch that a writer holds or wants, and see it as contended', () => {
     const [holder, early, late] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     expect([holder.tryAcquire(), early.shareSpin(10), early.held()]).toEqual([true, false, false]);
     holder.release();
@@ -107,7 +107,7 @@ describe('sharers', () => {
     expect(holder.tryAcquire()).toBe(true);
   });
 
-  test('take the latch instead after an attempt without priority has failed, until such an attempt succeeds', () => {
+  test('acquire the latch exclusively after a writer without priority has failed, until such a writer succeeds', () => {
     const [upkeep, slow, next] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     expect([slow.tryShare(), upkeep.tryAcquire(), next.tryShare()]).toEqual([true, false, false]);
     slow.release();
@@ -118,7 +118,7 @@ describe('sharers', () => {
     expect([slow.tryShare(), next.tryShare()]).toEqual([true, true]);
   });
 
-  test('are seen by a holder that comes between two of their steps, whichever other thread is there too', () => {
+  test('fail if a writer acquires the latch in the middle of tryShare, whichever other reader races with them', () => {
     const load = Atomics.load.bind(Atomics) as (array: Int32Array, index: number) => number;
     for (let other = 3; other <= MAX_THREAD; other++) {
       const fleet = new Fleet([1, 2, other], 1);
@@ -137,7 +137,7 @@ describe('sharers', () => {
     }
   });
 
-  test('the time of spinning for sharers or for a holder is counted, and none for a free latch', () => {
+  test('time spent spinning for readers or a writer is counted, and none for a free latch', () => {
     const [writer, reader] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     expect([writer.acquireSpin(1000), writer.spunMs]).toEqual([true, 0]);
     expect(reader.shareSpin(1000)).toBe(false);
@@ -147,7 +147,7 @@ describe('sharers', () => {
     expect(writer.spunMs).toBeGreaterThan(0.019);
   });
 
-  test('are seen again by a holder after an earlier one has forgotten them', () => {
+  test('exclude a writer again after an earlier writer has acquired and released the latch', () => {
     const [holder, sharer] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     for (let round = 0; round < 2; round++) {
       expect([sharer.tryShare(), sharer.tryShare(), sharer.tryAcquire()]).toEqual([true, false, false]);

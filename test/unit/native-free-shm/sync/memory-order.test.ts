@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { beginChange, endChange, isUnchanged } from '../../../../native-free-shm/sync/memory-order.ts';
 
-test.each([0, 2 ** 31 - 2, -2])('from version %i on, only reads that meet no change are valid', (before) => {
+test.each([0, 2 ** 31 - 2, -2])('a seqlock at version %i validates only reads that overlap no write', (before) => {
   const words = new Int32Array(new SharedArrayBuffer(8));
   words[1] = before;
   expect([isUnchanged(words, 1, before), words[1]]).toEqual([true, before]);

@@ -41,16 +41,16 @@ async function run(
   return reports;
 }
 
-test('many short messages through a large ring', { timeout: stressTimeout(1) }, async () => {
+test('many short messages pass through a large ring intact and in order', { timeout: stressTimeout(1) }, async () => {
   await run(1 << 18, 112, 1, 4096);
 });
 
-test('a small ring that is full most of the time, with fragments', { timeout: stressTimeout(1) }, async () => {
+test('fragmented messages pass intact through a small, often full ring', { timeout: stressTimeout(1) }, async () => {
   const reports = await run(1 << 12, 9000, 20, 1000);
   expect(reports[0].full).toBeGreaterThan(0);
 });
 
-test('one message at a time: both ends sleep after each', { timeout: stressTimeout(1) }, async () => {
+test('no wake-up is lost when both ends sleep after each message', { timeout: stressTimeout(1) }, async () => {
   const reports = await run(1 << 10, 200, 1, 1);
   expect(reports[0].sleeps).toBeGreaterThan(0);
 });

@@ -108,7 +108,7 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('drain' as const), a: fc.integer({ min: 1, max: 20 }), b: fc.constant(0) }),
 );
 
-describe('against a queue', () => {
+describe('a ring compared with a queue model', () => {
   test('every message arrives once, whole, in order, and never before it is published', () => {
     const starts = fc.constantFrom(0, 0x7fffff00, -8, 0x7ffffff8, -2048);
     fc.assert(
@@ -137,7 +137,7 @@ describe('against a queue', () => {
   });
 });
 
-describe('edge cases', () => {
+describe('a ring', () => {
   test('publish wakes the reader only when there is new data', () => {
     const bench = new Bench(1024, 0);
     bench.publish();
