@@ -37,7 +37,7 @@ describe('splitInline', () => {
     ['"\\', null],
     ["'\\'", null],
     ['a\\ b', ['a\\', 'b']],
-  ])('%j', (line, words) => {
+  ])('splits %j into its arguments, or rejects its quoting', (line, words) => {
     expect(split(line)).toEqual(words);
   });
 

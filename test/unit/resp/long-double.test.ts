@@ -99,7 +99,7 @@ describe('long doubles', () => {
     expect(sum(a, b)).toBe(expected);
   });
 
-  it('adds numbers of very different size', () => {
+  it('an addend below the precision of the other one does not change the sum', () => {
     expect(sum('0x1p13000', '1')).toBe((1n << 13000n).toString());
     expect(sum('0x1p13000', '-0x1p12900')).toBe((1n << 13000n).toString());
   });

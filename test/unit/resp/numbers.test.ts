@@ -88,7 +88,7 @@ describe('integers', () => {
     fc.assert(fc.property(text, checkInteger), { numRuns: 3000 });
   });
 
-  it('knows the bounds of int64', () => {
+  it('isInt64 accepts exactly the range from -2^63 to 2^63 - 1', () => {
     expect([-(2n ** 63n), 2n ** 63n - 1n].every(isInt64)).toBe(true);
     expect([-(2n ** 63n) - 1n, 2n ** 63n].some(isInt64)).toBe(false);
   });
@@ -198,7 +198,7 @@ describe('floating point numbers', () => {
     '0x1p-1076',
     '1\0',
     '\t1',
-  ])('also rejects %j', (text) => expect(float(text)).toBeNaN());
+  ])('rejects the malformed or out-of-range text %j', (text) => expect(float(text)).toBeNaN());
 
   it('reads back what is written', () => {
     const finite = fc.oneof(

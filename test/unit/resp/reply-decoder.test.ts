@@ -127,7 +127,7 @@ test('the size of each reply has a bound, which holds before the reply has ended
     expect(() => parse(text, [64], options), text).toThrow('a reply is larger than 1000 bytes');
 });
 
-test('texts have a character for each byte, unless UTF-8 is asked for', () => {
+test('strings are decoded as Latin-1, unless UTF-8 is requested', () => {
   const bytes = Buffer.from('$2\r\né\r\n-é\r\n');
   expect(decodeReplies(bytes).map(({ text }) => text)).toEqual(['\xc3\xa9', '\xc3\xa9']);
   expect(decodeReplies(bytes, { encoding: 'utf8' }).map(({ text }) => text)).toEqual(['é', 'é']);

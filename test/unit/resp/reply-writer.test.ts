@@ -60,7 +60,7 @@ const goldens: [name: string, write: (reply: ReplyWriter) => void, resp2: string
 ];
 
 describe('ReplyWriter', () => {
-  it.each(goldens)('%s', (_, write, resp2, resp3) => {
+  it.each(goldens)('writes the expected RESP2 and RESP3 bytes for %s', (_, write, resp2, resp3) => {
     expect(written(2, write)).toBe(resp2);
     expect(written(3, write)).toBe(resp3);
   });
@@ -276,7 +276,7 @@ describe('parseReply', () => {
     );
   });
 
-  it('keeps types, and gives plain values', () => {
+  it('preserves RESP3 types, and plain() converts them to JavaScript values', () => {
     const text = '*3\r\n~1\r\n:5\r\n%1\r\n$1\r\nk\r\n,1.5\r\n|1\r\n+a\r\n#t\r\n(12345678901234567890\r\n';
     const { reply } = parseReply(Buffer.from(text))!;
     if (reply.type !== 'array') throw new Error('no array');
