@@ -47,7 +47,7 @@ function contained(policy: string) {
   return { server, system, lines, measure, write, keys: () => Number(server.run('DBSIZE').slice(1)) };
 }
 
-test('a burst of writes is refused at the limit, and deleting makes room although no page becomes free', () => {
+test('writes get OOM near the container limit, and succeed after deletes even if no page becomes free', () => {
   const { server, lines, measure, write } = contained('noeviction');
   const accepted = write('a', 6000);
   expect(accepted).toBeGreaterThan(3000);
@@ -60,7 +60,7 @@ test('a burst of writes is refused at the limit, and deleting makes room althoug
   expect(write('b', 1000)).toBe(1000);
 });
 
-test('free pages are returned as far as they bring the process above the soft mark', () => {
+test('free pages are returned to the OS only as far as the process exceeds the soft threshold', () => {
   const { system, measure } = contained('noeviction');
   Object.assign(system, { otherBytes: 800 * MIB, reusableBytes: 60 * MIB });
   measure();
@@ -74,7 +74,7 @@ test('free pages are returned as far as they bring the process above the soft ma
   expect(system.reusableBytes).toBe(0);
 });
 
-test('a cache evicts instead, and the holes of evicted keys evict no more', () => {
+test('with an eviction policy, writes evict keys, and the resulting fragmentation causes no further evictions', () => {
   const { measure, write, keys } = contained('allkeys-random');
   expect(write('a', 6000)).toBe(6000);
   measure(50);
@@ -82,7 +82,7 @@ test('a cache evicts instead, and the holes of evicted keys evict no more', () =
   expect(keys()).toBeLessThan(4200);
 });
 
-test('memory that no eviction frees costs at most a quarter of the keys, and writes run again when it is gone', () => {
+test('unevictable memory evicts only about a quarter of the keys, and writes resume once it is freed', () => {
   const { system, measure, write, keys } = contained('allkeys-random');
   write('a', 3000);
   measure();
@@ -96,7 +96,7 @@ test('memory that no eviction frees costs at most a quarter of the keys, and wri
   expect(write('b', 100)).toBe(100);
 });
 
-test('above the hard mark, writes may fill the holes of deleted keys until they need new pages', () => {
+test('above the hard threshold, writes may reuse the memory of deleted keys until they need new pages', () => {
   const { server, system, measure, write } = contained('noeviction');
   system.otherBytes -= 4 * MIB;
   measure();

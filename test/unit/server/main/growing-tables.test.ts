@@ -20,7 +20,7 @@ import { committedBytes, refuseGrowth } from '../../../support/shared-buffers.ts
 const MIB = 2 ** 20;
 const numbers = (length: number): number[] => [...Array(length).keys()];
 
-test.each(['bytes', 'i32', 'f64'] as const)('a write through `%s` arrives after another thread has grown', (kind) => {
+test.each(['bytes', 'i32', 'f64'] as const)('a write through `%s` is visible after another thread grows it', (kind) => {
   const memory = createGrowingMemory(100 * MIB);
   const [early, other] = [new GrowingMemory(structuredClone(memory)), new GrowingMemory(memory)];
   for (const end of [MIB, 70 * MIB]) {
@@ -33,7 +33,7 @@ test.each(['bytes', 'i32', 'f64'] as const)('a write through `%s` arrives after 
   expect([other.reach(100 * MIB), other.reach(100 * MIB + 1)]).toEqual([true, false]);
 });
 
-test('a shared value', () => {
+test('a SharedJson value grows for all threads, and keeps its old value if memory is denied', () => {
   const memory = createGrowingMemory(16 * MIB);
   const [early, other] = [new SharedJson<string>(memory), new SharedJson<string>(memory)];
   other.write('x'.repeat(100_000));
@@ -41,7 +41,7 @@ test('a shared value', () => {
   expect([early.write('y'.repeat(MIB)), early.read()?.length]).toEqual([false, 100_000]);
 });
 
-test('the records of clients', () => {
+test('client records grow for all threads, and open fails until one is closed if memory is denied', () => {
   const memory = createClientRecords(2, 2 ** 20);
   const [early, other] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
   const { watchWords } = early;
@@ -78,7 +78,7 @@ test('the slow log and the ACL log drop their oldest entries instead of growing'
   expect(shown()).toEqual([170, 128].map((kept) => numbers(1000).reverse().slice(0, kept)));
 });
 
-test('latency histograms', () => {
+test('latency histograms grow for all threads, and drop the samples of new commands if memory is denied', () => {
   const memory = createLatencyHistograms(640, 2);
   const [early, other] = [new LatencyHistograms(memory, 0), new LatencyHistograms(memory, 1)];
   const calls = (): number => early.distribution(numbers(640)).reduce((sum, [, count]) => sum + count, 0);
@@ -90,7 +90,7 @@ test('latency histograms', () => {
   expect(calls()).toBe(124);
 });
 
-test('scripts and libraries are refused, and can still be deleted', () => {
+test('if memory is denied, new scripts and libraries are refused, and libraries can still be deleted', () => {
   const memory = createScriptStore();
   const [early, other] = [new ScriptStore(memory), new ScriptStore(memory)];
   const source = (n: number, bytes = 1000): Buffer => Buffer.alloc(bytes, `${n} `);
@@ -126,7 +126,7 @@ test('the event log tells its readers of a record that it could not store, and g
   expect([600_000, 600_000, 10].map(pass)).toEqual([['lost'], [true], [true]]);
 });
 
-test('the table of tracked keys is committed for each shard that needs it', () => {
+test('the tracking table commits memory per shard, and register fails for a new shard if memory is denied', () => {
   const memory = createTrackingTable(2, 2);
   const [early, other] = [new TrackingTable(memory), new TrackingTable(memory)];
   expect([other.register(0, 2 ** 21 - 1, 1), early.take(0, 2 ** 21 - 1)]).toEqual([true, true]);

@@ -67,7 +67,7 @@ test('the worker with the fewest open connections gets the next one, up to maxcl
   expect(connect(1)).toEqual([1]);
 });
 
-test('a server whose workers all hang gives no reason for a refusal, which a probe would take for life', () => {
+test('if all workers are stuck, a connection over maxclients is closed without a reply, so that probes fail', () => {
   const { connections, connect, stuck, pool } = setUp(2, 1);
   connections.acceptAll();
   connect(1);
@@ -78,7 +78,7 @@ test('a server whose workers all hang gives no reason for a refusal, which a pro
   expect(connect(1, 'http')).toEqual(['closed']);
 });
 
-test('a stuck worker gets none, unless all are stuck', () => {
+test('a stuck worker gets no new connection, unless all workers are stuck', () => {
   const { connections, connect, stuck } = setUp(3, 10);
   connections.acceptAll();
   stuck.add(0);
@@ -123,7 +123,7 @@ function setUpWithOne(maxclients: number) {
   return all;
 }
 
-test('connections that cannot move wait for the workers that start for them, and count for maxclients', () => {
+test('TLS connections that cannot move between workers wait for new workers to start, and count for maxclients', () => {
   const { connections, connect, pool, owners } = setUpWithOne(12);
   pool.movable = connect(3).length;
   expect(connect(9, 'tls')).toEqual([0, 0, 0, 0]);
@@ -138,7 +138,7 @@ test('connections that cannot move wait for the workers that start for them, and
   expect(connect(0)).toEqual([1]);
 });
 
-test('TLS connections that can move ask for a worker only if all are stuck', () => {
+test('TLS connections that can move between workers request a new worker only if all are stuck', () => {
   const { connect, pool, stuck } = setUpWithOne(12);
   pool.movesTls = true;
   expect([connect(9, 'tls').length, pool.asked]).toEqual([9, 1]);
@@ -146,7 +146,7 @@ test('TLS connections that can move ask for a worker only if all are stuck', () 
   expect([connect(1, 'tls'), pool.asked]).toEqual([[], 2]);
 });
 
-test('such a connection waits for long only while all workers are stuck', () => {
+test('a TLS connection that cannot move stays queued while all workers are stuck, and is assigned afterwards', () => {
   const { connections, connect, pool, stuck } = setUpWithOne(10);
   stuck.add(0);
   expect([connect(1, 'tls'), connect(1)]).toEqual([[], [0]]);

@@ -38,7 +38,7 @@ function round(clients: Client[], serving: number, isContended = true): number {
 const some = (count: number, worker: number, load: number, home = NO_HOME): Client[] =>
   Array.from({ length: count }, () => ({ worker, load, home }));
 
-describe('moves', () => {
+describe('moving connections between workers', () => {
   test('no worker exceeds its fair share, and a constant load settles on the serving workers', () => {
     const client = fc.record({
       worker: fc.nat(WORKERS - 1),
@@ -101,7 +101,7 @@ describe('serving workers', () => {
     });
   }
 
-  test('grow after two busy rounds, shrink after ten quiet ones, and stay in between', () => {
+  test('increase after two busy rounds, decrease after ten quiet ones, and stay the same under moderate load', () => {
     expect(countsAfter([1, 1, 99], [1, 1, 99], [9, 1.5, 99], [1, 1.5, 99], [50, 2.2, 99], [10, 0, 99])).toEqual([
       1, 8, 8, 3, 3, 1,
     ]);
@@ -122,7 +122,7 @@ test('a connection gets a home shard after it has mostly used that shard for a w
   expect(estimates).toEqual([NO_HOME, NO_HOME, NO_HOME, 2, NO_HOME, NO_HOME]);
 });
 
-test('a connection that has moved keeps its home until it uses other shards', () => {
+test('a connection that has moved keeps its home shard until it uses other shards', () => {
   const traffic = new ClientTraffic();
   traffic.home = 2;
   const estimates = [2, 0].map((shard) => {

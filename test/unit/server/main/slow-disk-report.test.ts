@@ -35,7 +35,7 @@ test('fast waits, isolated spikes and background syncs below two seconds cause n
   expect(events.all().map(({ event, samples }) => [event, samples.length])).toEqual([['aof-fsync-always', 3]]);
 });
 
-test('a measured wait outlasts an overlapping wait, and ends when its work fails', async () => {
+test('a disk wait is measured once despite a nested wait, and ends when its operation throws', async () => {
   const { waits, pass } = start();
   const fail = () => {
     waits.measure('admin', () => pass(200));
@@ -65,7 +65,7 @@ test('repeated slow waits are logged every 30 seconds, and their end once', () =
   expect(events.all()).toEqual([]);
 });
 
-test('a write that hangs is reported before it returns, and its end frees the backlog', () => {
+test('a write that hangs is reported before it returns, and its completion also ends the backlog wait', () => {
   const { memory, waits, lines, pass } = start();
   const shard = new JournalWords(memory, 1);
   waits.beginWrite(shard);

@@ -26,7 +26,7 @@ function fillWithData(pool: PoolMemory): Arena {
   return arena;
 }
 
-test('writes wait before the journals exceed their share, and the replication stream has one, too', () => {
+test('the journals and the replication stream each stay within their share of the spare pages', () => {
   const shards = 4;
   const pool = createPoolMemory(DATA_BYTES, spareBytes(DATA_BYTES));
   const journals = createJournalMemory(shards, { pools: new Array(shards).fill(pool) });
@@ -65,7 +65,7 @@ test('a long record needs pages for the journal and for the replication stream',
   expect([journal.reserve(7 * MIB), journal.reserve(9 * MIB)]).toEqual([true, false]);
 });
 
-test('the snapshot of a connection ends when its old bytes exceed their share', () => {
+test('a CLIENT SNAPSHOT is aborted when its retained old values exceed their share of the spare pages', () => {
   const server = new InProcess({ arenaBytes: DATA_BYTES, journalled: false });
   const reader = server.connect();
   const value = Buffer.alloc(SHARE_BYTES / 64);

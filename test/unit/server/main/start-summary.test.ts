@@ -28,6 +28,6 @@ test.each([
   ['--appendonly no', /since the last snapshot/],
   ['--appendonly no --save', /no save points/],
   ['--dir skein-without-files-0', /none; set the option dir/],
-])('promises no more than %s does', (options, text) => {
+])('the summary states the durability that %s provides', (options, text) => {
   expect(summary(options)[2]).toMatch(text);
 });

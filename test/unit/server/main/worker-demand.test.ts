@@ -16,7 +16,7 @@ function countsFor(needs: number[]): number[] {
   });
 }
 
-test('the number rises at once, and falls to the most that a whole period has needed', () => {
+test('the worker count rises at once, and falls only to the peak demand of the last period', () => {
   expect(countsFor([1, 4, 1, 2, 1, 1, 1, 1])).toEqual([1, 4, 4, 4, 2, 2, 2, 1]);
 });
 
@@ -24,7 +24,7 @@ test('a load that returns within the period keeps its workers', () => {
   expect(countsFor([3, 1, 1, 3, 1, 1, 3, 1])).toEqual(new Array(8).fill(3));
 });
 
-test('a need above a lowered limit does not come back', () => {
+test('demand recorded before the limit was lowered does not raise the worker count again', () => {
   const demand = new WorkerDemand();
   demand.record(8, 0, 3000);
   demand.record(6, 1000, 3000);
@@ -63,11 +63,11 @@ function growthWith(connections: number, inService: number, limit: number): numb
   return [...asked];
 }
 
-test('saturated workers double, up to the limit', () => {
+test('the worker count doubles while all workers are saturated, up to the limit', () => {
   expect(growthWith(48, 1, 12)).toEqual([1, 2, 4, 8, 12]);
 });
 
-test('the workers in service serve before another one starts', () => {
+test('all running workers get connections before another worker is started', () => {
   expect(growthWith(48, 3, 6)).toEqual([1, 3, 6]);
 });
 
@@ -103,6 +103,6 @@ function mostServing(cores: number, busyRounds: number): number {
   return most;
 }
 
-test('a worker joins if local clients leave it a core, but not because their load has just ended', () => {
+test('a worker is added only if local clients leave a core free, and not during a short pause in their load', () => {
   expect([mostServing(3, 10), mostServing(2, 10), mostServing(2, 6)]).toEqual([2, 1, 1]);
 });

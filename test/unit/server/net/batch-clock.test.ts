@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BatchClock } from '../../../../src/server/net/batch-clock.ts';
 
-test('only the batches of one turn share a reading, and only for a millisecond', () => {
+test('only batches of the same event loop turn share a clock reading, and for at most a millisecond', () => {
   let nowMs = 0;
   const clock = new BatchClock(
     () => nowMs,

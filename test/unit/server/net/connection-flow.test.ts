@@ -283,7 +283,7 @@ describe('frames split across reads', () => {
   const texts = ['one', 'x'.repeat(90), 'three', ''];
   const bytes = Buffer.concat(texts.map((text) => frame(echo(text))));
 
-  test.each([0, 20, 60, 10_000])('with %i free bytes in front of the next read', async (lead) => {
+  test.each([0, 20, 60, 10_000])('are reassembled with %i free bytes before the next read', async (lead) => {
     for (let cut = 1; cut < bytes.length; cut++) {
       const world = new World();
       world.sendWithLead(bytes.subarray(0, cut), lead);
@@ -294,7 +294,7 @@ describe('frames split across reads', () => {
     }
   });
 
-  test('split many times, as with a fast client', async () => {
+  test('are reassembled from many small reads', async () => {
     const world = new World();
     for (let turn = 0; turn < 20; turn++)
       for (let at = 0; at < bytes.length; at += 37) world.sendWithLead(bytes.subarray(at, at + 37), 4096);
@@ -328,7 +328,7 @@ describe('pushes shared with other connections', () => {
     ['its own bytes last', [[2, 4], null], 'bbOWN'],
     ['its own bytes in between', [[0, 2], null, [2, 6]], 'aaOWNbbcc'],
     ['its own bytes first', [null, [6, 8]], 'OWNdd'],
-  ] as [string, ([number, number] | null)[], string][])('%s', async (_, parts, expected) => {
+  ] as [string, ([number, number] | null)[], string][])('are sent in order: %s', async (_, parts, expected) => {
     const world = new World();
     for (const part of parts) {
       if (part === null) world.connection.push(own, 0, 3, -1);
@@ -418,7 +418,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.counters[COUNTER.outputLimitDisconnections]).toBe(1);
   });
 
-  test('depends on the client class', () => {
+  test('applies the pubsub limit to a subscriber', () => {
     const world = new World();
     world.session.isSubscriber = true;
     world.limits.output[2].hardBytes = 1000;

@@ -52,7 +52,7 @@ test('a certificate that cannot be checked is refused', () => {
   expect(certificateError(FOREIGN)?.message).toContain('lacks ssl.verifyError');
 });
 
-test('a Unix socket whose rights cannot be set in time does not listen', () => {
+test('listening on a Unix socket fails if unixsocketperm cannot be applied before it listens', () => {
   const prepare = vi.fn();
   expect(() => listenInTwoSteps({} as net.Server, 'unused', prepare)).toThrow('needed for unixsocketperm');
   expect(prepare).not.toHaveBeenCalled();

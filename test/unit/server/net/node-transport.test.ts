@@ -58,7 +58,7 @@ function rig(onBytes: (text: string) => void = () => {}) {
   return { transport, log, immediates, endIteration, a: connect('a'), b: connect('b') };
 }
 
-test('short reads run together after the iteration, and their tasks follow in the same one', () => {
+test('short reads are processed together at the end of the event loop iteration, followed by their tasks', () => {
   const { transport, log, immediates, endIteration, a, b } = rig(() => transport.afterTurn(() => log.push('task')));
   a.receive('1');
   b.receive('2');
@@ -72,7 +72,7 @@ test.each([
   ['a long read', 'data', Buffer.alloc(1000, '2'), 'a 22222222'],
   ['the end', 'end', undefined, 'a ends'],
   ['the close', 'close', undefined, 'a closes'],
-])('%s does not overtake a read that waits', (_, event, value, entry) => {
+])('%s is delivered after an earlier deferred read', (_, event, value, entry) => {
   const { log, endIteration, a } = rig();
   a.receive('1');
   a.emit(event, value);
@@ -80,7 +80,7 @@ test.each([
   expect(log).toEqual(['a 1', entry]);
 });
 
-test('the last result of the sink decides whether the socket is read', () => {
+test('the last return value of the read callback decides whether the socket is paused', () => {
   const { endIteration, a, b } = rig();
   b.receive('1!');
   b.receive('2');
@@ -89,7 +89,7 @@ test('the last result of the sink decides whether the socket is read', () => {
   expect([a.isPaused, b.isPaused]).toEqual([true, false]);
 });
 
-test('a slow script can take a read that waits, which then does not run again', () => {
+test('a slow script can consume a deferred read, which is then not delivered again', () => {
   const taken = Buffer.alloc(4);
   const { log, endIteration, a, b } = rig(() => b.adopted.readNow(taken));
   a.receive('script');
@@ -98,7 +98,7 @@ test('a slow script can take a read that waits, which then does not run again', 
   expect([log, String(taken)]).toEqual([['a script'], 'kill']);
 });
 
-test('a slow script does not read a socket whose long read waits for it', () => {
+test('a slow script does not read from a socket that has an undelivered long read', () => {
   const readSocket = vi.spyOn(ClientSocket.prototype, 'readNow').mockReturnValue(0);
   onTestFinished(() => readSocket.mockRestore());
   const { a, b } = rig((text) => text === 'script' && b.adopted.readNow(Buffer.alloc(4)));
@@ -109,7 +109,7 @@ test('a slow script does not read a socket whose long read waits for it', () => 
   expect(readSocket).toHaveBeenCalledOnce();
 });
 
-test('a lone client is answered inside its read, until another one sends', () => {
+test('reads of a single active client are processed immediately, until another client sends', () => {
   const { transport, log, immediates, endIteration, a, b } = rig(() => transport.afterTurn(() => log.push('task')));
   for (let i = 0; i < 10; i++) {
     a.receive('1');

@@ -473,7 +473,7 @@ test.each([
   ['a crowd that has gone quiet', 20, 0.2, 1],
   ['a crowd, until it has doubled', 5, 0.04, 10],
   ['no single client', 1, 0.04, 1],
-])('a costly commit waits for %s', (_, lastOutputs, gapMs, expected) => {
+])('an expensive group commit collects the expected number of outputs: %s', (_, lastOutputs, gapMs, expected) => {
   let nowMs = 0;
   const pacing = new SyncPacing({ connections: () => 100, syncsAlone: () => false, uptimeMs: () => nowMs });
   while (pacing.gathersMore(lastOutputs));

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { packSession, unpackSession } from '../../../../src/server/net/passage/packed-session.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-test('a session that moves remembers whom its certificate has named, apart from its user', () => {
+test('a session that moves to another worker keeps the user of its certificate apart from its current user', () => {
   const inProcess = new InProcess();
   const { server, session } = inProcess;
   const move = () => unpackSession(server, structuredClone(packSession(session)));

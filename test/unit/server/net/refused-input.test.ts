@@ -16,7 +16,7 @@ function refuseNext(allocator: 'allocUnsafe' | 'allocUnsafeSlow'): void {
   });
 }
 
-test('a refused push cuts the output, even if later pushes would fit', () => {
+test('a push whose allocation fails marks the output as truncated, even if later pushes would fit', () => {
   const [pushes, reply] = [new PendingPushes(), new ReplyWriter()];
   refuseNext('allocUnsafe');
   pushes.add(BYTES, 0, 100, -1);

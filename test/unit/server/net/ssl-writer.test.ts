@@ -59,7 +59,7 @@ test('a client cannot pile up alerts', () => {
 test.each([
   [0, 30],
   [49_149, 49_152],
-])('ten records raise a credit of %i to %i unread answers to key updates', (before, credit) => {
+])('ten records raise the allowance of unread TLS KeyUpdate responses from %i to %i', (before, credit) => {
   const { writer, drain } = setUp();
   writer.keyUpdateCredit = before;
   for (let i = 0; i < 10; i++) {

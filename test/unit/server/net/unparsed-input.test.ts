@@ -22,7 +22,7 @@ test('a huge frame is never copied, not even for a command that waits', () => {
   expect(keptBytes(input.buf!, FRAME_BYTES, input.end).buffer === input.buf!.buffer).toBe(false);
 });
 
-test.each(['a rest', 'no rest'])('later input does not overwrite a huge frame that leaves %s', (rest) => {
+test.each(['a rest', 'no rest'])('later input does not overwrite a huge frame that is followed by %s', (rest) => {
   const { input } = withHugeFrame();
   const kept = keptBytes(input.buf!, 0, FRAME_BYTES);
   if (rest === 'a rest') input.start = FRAME_BYTES;

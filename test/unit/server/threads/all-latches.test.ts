@@ -23,7 +23,7 @@ function twoThreads(latchCount: number): { ours: LatchSet; theirs: LatchSet } {
 
 const holders = ({ latches }: LatchSet) => latches.map((latch) => latch.holder());
 
-test('all are held during the change, none afterwards, and no thread has priority', () => {
+test('underAllLatches holds every latch during its callback, and releases latches and priority afterwards', () => {
   const { ours, theirs } = twoThreads(3);
   let during: number[] = [];
   underAllLatches(ours, () => {
@@ -51,7 +51,7 @@ test('a thread that waits for the last latch holds none, and its event loop cont
   expect(theirs.latchPriority.request()).toBe(true);
 });
 
-test('a stream of operations that always hold one of the latches does not starve it', async () => {
+test('a thread that needs all latches is not starved by another that always holds one of them', async () => {
   const { ours, theirs } = twoThreads(2);
   let held = 0;
   let refused = false;
@@ -69,7 +69,7 @@ test('a stream of operations that always hold one of the latches does not starve
   expect(refused).toBe(true);
 });
 
-test('it holds no latch while another thread has priority', async () => {
+test('a thread that needs all latches holds none while another thread has priority', async () => {
   const { ours, theirs } = twoThreads(2);
   expect(theirs.latchPriority.request()).toBe(true);
   theirs.latchPriority.want(theirs.latches, 2);

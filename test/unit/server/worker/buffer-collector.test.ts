@@ -47,7 +47,7 @@ test('buffers in use cause few collections, and none if they belong to a connect
   expect(state.garbage).toBe(0);
 });
 
-test('only a huge request frees earlier buffers at once', () => {
+test('only a huge request triggers an immediate garbage collection of earlier buffers', () => {
   const { state, collector } = thread();
   state.garbage = 200 * MIB;
   collector.recordRequest(5 * MIB);

@@ -20,7 +20,7 @@ test.each([
   [-50, 1_000_000, 20],
   [0, 1_000_000, 0],
   [1_000_000, 2, 2000],
-])('%i microseconds for %i keys are %i ms, in small waits', (setting, keys, totalMs) => {
+])('key-load-delay %i delays %i keys by %i ms in total, in waits of at most 20 ms', (setting, keys, totalMs) => {
   const delay = new LoadDelay(() => setting);
   delay.beginSlice(0);
   for (let key = 0; key < keys; key += 4) delay.loaded(Math.min(4, keys - key));
