@@ -34,7 +34,7 @@ test('a replica can continue within the backlog, no matter which thread has appe
   ]);
 });
 
-test('a replica takes the dialect of its master also under its old id, as after an upgrade', () => {
+test('a replica adopts the dialect of its master even if the replication id is unchanged', () => {
   const [log] = openLog();
   log.followMaster();
   log.continueAs(ID, 'redis-8');
@@ -116,7 +116,7 @@ test('with appendfsync always, the stream is sent only up to the synced position
   expect(head.now()).toBe(20);
 });
 
-test('a standby ends the history for its replicas, and their offsets confirm nothing of the next one', () => {
+test('after a standby period, replicas cannot resume, and their old offsets acknowledge no new write', () => {
   const [log] = openLog();
   append(log, 10);
   const { id, historyName } = log;

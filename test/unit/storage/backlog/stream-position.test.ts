@@ -7,7 +7,7 @@ import { positionFields, positionOfFields } from '../../../../src/storage/backlo
 
 const POSITION = { id: 'a'.repeat(40), offset: 7, db: 1, dialect: 'valkey-9' } as const;
 
-test('the dialect that a file names counts before the version of its writer', () => {
+test('the dialect stored in an RDB file takes precedence over its redis-ver field', () => {
   expect(positionOfFields(new Map([['redis-ver', '7.4.0'], ...positionFields(POSITION)]), 16)).toEqual(POSITION);
 });
 

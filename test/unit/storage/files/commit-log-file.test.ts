@@ -50,7 +50,7 @@ const afterPowerLoss = ({ files }: JournalWorld): JournalWorld =>
   );
 const keysOf = ({ replayed }: JournalWorld): string[][] => replayed.map((all) => all.map((one) => one.split(' ')[2]));
 
-test('a commit of several shards asks for a log, and then syncs only that', () => {
+test('a commit of several shards requests a commit log, and later commits sync only that log', () => {
   const world = new JournalWorld(new MemoryFiles(), SHARDS, POLICY.always);
   commit(world, [1], 'a');
   expect(world.control.wantsCommitLog).toBe(false);
@@ -69,13 +69,13 @@ test('a commit of several shards asks for a log, and then syncs only that', () =
   expect(again.files.exists(commitLogPath(world.place))).toBe(false);
 });
 
-test('many commits of one shard ask for a log, too', () => {
+test('many commits of a single shard also request a commit log', () => {
   const world = new JournalWorld(new MemoryFiles(), SHARDS, POLICY.always);
   for (let i = 0; i < 300; i++) commit(world, [1], `k${i}`);
   expect(world.control.wantsCommitLog).toBe(true);
 });
 
-test('the files follow after a second, with a long commit, and when the log is full', () => {
+test('the AOF files are synced after a second, for a large commit, and when the commit log is full', () => {
   const world = withLog();
   commit(world, [0, 2], 'a');
   expect(syncedBy(world, () => world.tick())).toEqual([incrementPath(0), incrementPath(2)]);
@@ -98,7 +98,7 @@ test('without the log, the files are a valid data set that lacks only the newest
   expect(keysOf(new JournalWorld(files, SHARDS))[1]).toEqual(['a', 'b', 'c']);
 });
 
-test('a commit whose bytes the one before has copied already is restored, too', () => {
+test('a commit survives a power loss if the previous commit had already copied its bytes to the log', () => {
   const world = withLog();
   const { captureWritten } = JournalControl.prototype;
   vi.spyOn(JournalControl.prototype, 'captureWritten').mockImplementationOnce(function (this: JournalControl, cut) {
@@ -175,7 +175,7 @@ test('the files are synced before the log is removed, and its removal is synced,
   expect(calls).toEqual([incrementPath(0), incrementPath(2), 'remove', world.place.directory]);
 });
 
-test('golden bytes of an entry (docs/internals/formats.md)', () => {
+test('an entry matches the bytes specified in docs/internals/formats.md', () => {
   const world = withLog();
   const offset = world.files.content(incrementPath(2)).length;
   commit(world, [2], 'a');
@@ -187,7 +187,7 @@ test('golden bytes of an entry (docs/internals/formats.md)', () => {
   expect(world.files.content(commitLogPath(world.place)).equals(Buffer.concat([head, covered], 2 ** 20))).toBe(true);
 });
 
-test('lost pages are filled in, but other bytes and a gap are refused without a change', () => {
+test('recovery restores zeroed pages from the log, and fails without writing if bytes differ or are missing', () => {
   const world = withLog();
   commit(world, ALL, 'a', 'x'.repeat(2000));
   world.tick();

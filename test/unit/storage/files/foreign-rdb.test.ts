@@ -114,7 +114,7 @@ describe('hash fields with expiry', () => {
     ],
   ];
 
-  test.each(FORMS)('%s', (_, signature, code, write) => {
+  test.each(FORMS)('load with their expiry times from %s', (_, signature, code, write) => {
     const { server } = load(
       fileOf(signature, (out) => {
         eachKey(out, code, write);
@@ -314,7 +314,7 @@ describe('unusual values that Redis loads', () => {
     }
   });
 
-  test('a stream whose stored length differs from its number of entries', () => {
+  test('a stream whose stored length is wrong loads with its actual number of entries', () => {
     const source = new InProcess();
     for (const id of ['1-1', '2-1', '3-1']) source.run('XADD', 's', id, 'f', 'v');
     const reply = Buffer.from(source.run('DUMP', 's'), 'latin1');
@@ -336,7 +336,7 @@ describe('unusual values that Redis loads', () => {
 const { directory: SAMPLES, isThere: ARE_THERE, note: WITHOUT } = outsideData('foreign-files');
 
 describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
-  test('load', () => {
+  test('load with the expected values', () => {
     const loaded = (name: string) => load(readFileSync(join(SAMPLES, name))).server;
     expect(loaded('cluster_slot_info.rdb').run('GET', 'abc')).toBe('$3\r\nabc\r\n');
     for (const name of ['hash_with_expire_v12.rdb', 'hash_lp_with_hexpire_v12.rdb']) {

@@ -16,13 +16,13 @@ import { createJournalMemory, openJournal, POLICY } from '../../../../src/storag
 import { MemoryFiles } from '../journal/memory-files.ts';
 
 describe('golden bytes (docs/internals/formats.md; any change needs a new format version)', () => {
-  test('manifest of a data set', () => {
+  test('the manifest of a data set is written as specified', () => {
     expect(formatTopManifest({ shards: 4, id: '0123456789abcdef0123456789abcdef' }).toString()).toBe(
       'skein-data 1\nshards 4\nid 0123456789abcdef0123456789abcdef\ncrc32 f6fa8316\n',
     );
   });
 
-  test('manifest of a shard', () => {
+  test('the manifest of a shard is written and parsed as specified', () => {
     const manifest = {
       base: { name: 'appendonly.aof.3.base.aof', sequence: 3 },
       increments: [
@@ -43,7 +43,7 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
     expect(later.increments).toEqual([{ name: 'Ab', sequence: 1 }]);
   });
 
-  test('first line of a journal file', () => {
+  test('the first line of a journal file is written and parsed as specified', () => {
     const line = { shard: 1, shards: 4, start: 9007199254740991, salt: 0xdeadbeef };
     const text = '#SKEIN-AOF 2 1 4 9007199254740991 deadbeef 9a7a6cfe\r\n';
     expect(formatFileLine(line).toString()).toBe(text);
@@ -51,7 +51,7 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
     expect(text.length).toBeLessThan(MAX_FILE_LINE_BYTES);
   });
 
-  test('batches, records, links', () => {
+  test('batches, their records and their cross-shard links are written byte for byte as specified', () => {
     const files = new MemoryFiles();
     const memory = createJournalMemory(2, { blockBytes: 256, chainBytes: 64 * 1024 });
     const journals = [0, 1].map((shard) => {
@@ -126,7 +126,7 @@ describe('lines', () => {
     '#SKEIN 0 10 5 0 - 01234567\n',
     '#SKEIN  0 10 5 0 - 01234567\r\n',
     '#SKEIN 0 10 5 -1 - 01234567\r\n',
-  ])('not a header: %j', (text) => {
+  ])('%j is rejected as a batch header', (text) => {
     expect(parseHeader(Buffer.from(text), 0, text.length)).toBe(null);
   });
 

@@ -379,10 +379,10 @@ function bruteForceCut(shards: ModelUnit[][], available: number[], start: number
   return best;
 }
 
-describe('the cut over several shards', () => {
+describe('recovery of several shards to a consistent cut', () => {
   const unitArbitrary = fc.uniqueArray(fc.integer({ min: 0, max: 2 }), { minLength: 1, maxLength: 3 });
 
-  test('property: greatest cut equals brute force for any truncation', () => {
+  test('property: after any truncation, recovery finds the same latest consistent cut as brute force', () => {
     fc.assert(
       fc.property(
         fc.array(unitArbitrary, { maxLength: 12 }),

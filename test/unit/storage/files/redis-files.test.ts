@@ -133,7 +133,7 @@ describe('the manifest of Redis', () => {
 });
 
 describe('a data set next to Redis files', () => {
-  test('puts one fence before their manifest, and still recognizes them with and without it', () => {
+  test('prepends one guard line to the Redis manifest, and recognizes the files with and without it', () => {
     const files = redisDirectory();
     const [lines, found] = [files.content(MANIFEST).toString(), findRedisJournal(placeIn(files))];
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
@@ -149,7 +149,7 @@ describe('a data set next to Redis files', () => {
     expect(areRedisFilesUnchanged(placeIn(files))).toBe(true);
   });
 
-  test('a manifest with only the fence is no file of Redis', () => {
+  test('a manifest with only the guard line is not detected as a Redis AOF', () => {
     const files = new MemoryFiles();
     createDataSet(placeIn(files), 2);
     expect(files.content(MANIFEST).toString()).toMatch(/^SKEIN: .*\n$/);

@@ -7,7 +7,7 @@ import { load, save } from './stored-state.ts';
 test.each([
   ['allkeys-lru', 'IDLETIME', 7000],
   ['allkeys-lfu', 'FREQ', 200],
-])('%s', (policy, what, expected) => {
+])('under %s, the idle time or frequency of a key survives a save and a load', (policy, what, expected) => {
   const settings = { 'maxmemory-policy': policy };
   const server = new InProcess({ shards: 2, settings });
   const empty = new InProcess({ shards: 2, settings });

@@ -77,7 +77,7 @@ test('a full disk rolls back all batches, fails every shard with parts, and is r
   expect(newWorld(world.files.clone()).replayed.flat()).toHaveLength(4);
 });
 
-test('a shard stays refused until the retry has written both epochs', () => {
+test('after a full disk, a shard rejects writes until the retry has written the closed and the open epoch', () => {
   const files = new InterruptedFiles();
   const world = newWorld(files);
   const [journal] = world.journals;
@@ -93,7 +93,7 @@ test('a shard stays refused until the retry has written both epochs', () => {
   expect([journal.isRefused(), world.control.state]).toEqual([false, 0]);
 });
 
-test('if a durable batch is missing, the error names its file and not only the next of the cycle', () => {
+test('if a durable batch of a joint flush is missing, the error names the file that lacks it', () => {
   const world = newWorld();
   const empty = world.files.content(incrementPath(3));
   world.control.setPolicy(0, POLICY.always);

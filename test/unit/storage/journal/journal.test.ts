@@ -68,7 +68,7 @@ function stage(journal: Journal, text: string): void {
 }
 
 describe('a long record', () => {
-  test('has its memory after `reserve`, whatever other threads take', () => {
+  test('can be written after `reserve`, even if other threads take all remaining pages', () => {
     const { files, journals, pool } = inSmallPool();
     const set = frame('SET', 'k', 'v'.repeat(6 * MIB));
     expect(journals.map((journal) => journal.reserve(set.length + 100))).toEqual([true, false]);
@@ -79,7 +79,7 @@ describe('a long record', () => {
     expect(records(files.content('shard-0')) === frame('SELECT', '0') + set).toBe(true);
   });
 
-  test('takes nothing if another thread takes its pages while it reserves', () => {
+  test('keeps no pages if `reserve` fails because another thread takes pages meanwhile', () => {
     const { journals, pool } = inSmallPool();
     const take = pool.take.bind(pool);
     let left = 5;

@@ -212,7 +212,7 @@ test(`commands and open snapshots see no difference between the steps (replay: D
   expect(checkMemory(server.shared.shards[0].arena).liveBlocks).toBe(0);
 });
 
-test('a pass in short steps reaches every block, except those that the databases need first', () => {
+test('a pass in short steps visits every block, except the root blocks of the databases', () => {
   const server = newServer();
   const [ks] = server.access.spaces;
   fill(server);

@@ -73,6 +73,6 @@ it('the table of a slot shrinks with its keys', () => {
   expect(index.bytes).toBeLessThan(min + 256);
 });
 
-it('with stripes, a range of slots uses all shards', () => {
+it('a striped slot map assigns consecutive slots to the shards round-robin', () => {
   expect([...new Uint8Array(createSlotMap(3, true), 0, 7)]).toEqual([0, 1, 2, 0, 1, 2, 0]);
 });

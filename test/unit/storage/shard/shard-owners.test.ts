@@ -17,7 +17,7 @@ test('shards are spread evenly over any new number of workers, from any earlier 
   );
 });
 
-test('shards move only from workers that go, or to workers that come', () => {
+test('shards move only from removed workers or to added workers', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 64 }), workerCount, workerCount, (shards, before, after) => {
       const inTurn = Array.from({ length: shards }, (_, shard) => shard % before);

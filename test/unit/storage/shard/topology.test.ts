@@ -15,7 +15,7 @@ function workerNodes(shardOfSlot: Uint8Array, owners: number[]): WorkerNodes {
   return new WorkerNodes(shardOfSlot, owners, () => `id${ids++}`);
 }
 
-test('with any owners, each slot leads to its worker and the map names the nodes that count keys', () => {
+test('for any shard owners, each slot maps to its worker, and one fixed node counts the keys of each shard', () => {
   // Each shard has exactly one slot.
   const slots = [0, 1, 2, 3, 4];
   const first = [0, 1, 2, 0, 1];

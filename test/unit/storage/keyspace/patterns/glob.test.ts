@@ -97,7 +97,7 @@ describe('globMatch', () => {
     ['a*b*c', 'axbxc', true],
     ['a*b*c', 'axbx', false],
     ['*a', 'aaa', true],
-  ])('%j and %j: %j', (pattern, text, expected) => {
+  ])('matching the pattern %j against %j gives %j', (pattern, text, expected) => {
     expect(matches(pattern, text)).toBe(expected);
   });
 

@@ -33,7 +33,7 @@ test.each<[DialectName, number, number, boolean]>([
   ['redis-8', 24, 10, false],
   ['valkey-9', 22, 80, false],
   ['skein', 24, 10, false],
-])('%s: a hash whose fields expire', (name, ...form) => {
+])('%s: a hash with field expiries gets the RDB type of the dialect, and keeps them if it can', (name, ...form) => {
   const server = new InProcess({ shards: 1 });
   must(server, 'HSET', 'h', 'kept', 1, 'long', 'v'.repeat(5000));
   must(server, 'HSETEX', 'h', 'PXAT', FAR, 'FIELDS', 1, 'timed', 2);
@@ -50,7 +50,7 @@ test.each<[DialectName, number, number]>([
   ['redis-8', 21, 27],
   ['valkey-9', 21, 21],
   ['skein', 19, 27],
-])('%s: a stream, before and after XNACK', (name, plainType, richType) => {
+])('%s: a stream gets the RDB type of the dialect, and keeps XNACK state if it can', (name, plainType, richType) => {
   const server = new InProcess({ shards: 1 });
   must(server, 'XADD', 's', '1-1', 'f', 1);
   must(server, 'XGROUP', 'CREATE', 's', 'g', 0);
@@ -73,11 +73,11 @@ test.each([
   ['valkey', '9.0.0', 'valkey-9'],
   ['other', '9.0.0', 'redis-7'],
   ['redis', '', 'redis-7'],
-])('%s %s speaks %s', (server, version, name) => {
+])('the server %s %s has the dialect %s', (server, version, name) => {
   expect(dialectOfVersion(server, version)).toBe(name);
 });
 
-test('in INFO, the versions of Valkey and Skein count before that of Redis', () => {
+test('in INFO, valkey_version and skein_version take precedence over redis_version', () => {
   expect(dialectOfInfo('# Server\r\nredis_version:8.8.0\r\n')).toBe('redis-8');
   expect(dialectOfInfo('redis_version:7.2.4\r\nvalkey_version:9.1.0\r\n')).toBe('valkey-9');
   expect(dialectOfInfo('redis_version:7.4.0\r\nskein_version:0.1.0\r\n')).toBe('redis-8');

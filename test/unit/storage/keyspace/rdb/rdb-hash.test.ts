@@ -60,7 +60,7 @@ function expectDamaged(server: InProcess, rdbType: number, out: RdbWriter): void
 }
 
 describe('encodings written by other servers', () => {
-  it('pairs, a zipmap, a ziplist, a listpack', () => {
+  it('a hash is read from field-value pairs, a zipmap, a ziplist and a listpack', () => {
     const server = new InProcess();
     const pairs = written((out) => {
       out.length(2);

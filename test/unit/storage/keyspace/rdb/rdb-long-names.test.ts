@@ -47,7 +47,7 @@ const VALUES: [string, (out: RdbWriter, name: string) => void][] = [
   ],
 ];
 
-test.each(VALUES)('%s', (_, write) => {
+test.each(VALUES)('RESTORE accepts MAX_MEMBER_BYTES and rejects one byte more: %s', (_, write) => {
   const server = new InProcess();
   const restored = (bytes: number): string => {
     const out = new RdbWriter();

@@ -41,7 +41,7 @@ describe('a ziplist', () => {
     expect(elementsOf(ziplistOf([]), false)).toEqual([]);
   });
 
-  test('with so many elements that the header cannot count them', () => {
+  test('is read completely if it has more elements than its 16-bit header count can hold', () => {
     const many = Array.from({ length: 70_000 }, (_, i) => i % 10);
     expect(elementsOf(ziplistOf(many), false)).toHaveLength(70_000);
   });

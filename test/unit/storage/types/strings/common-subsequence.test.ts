@@ -31,7 +31,7 @@ function placed(text: string, before: number) {
 }
 
 describe('the longest common subsequence', () => {
-  it('agrees with the textbook', () => {
+  it('matches the standard dynamic programming algorithm', () => {
     const text = fc.oneof(
       fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 100, size: 'max' }),
       fc.string({ unit: fc.constantFrom('a', 'b', 'c', 'd', 'e'), maxLength: 100, size: 'max' }),
