@@ -12,7 +12,7 @@ test('reads the totals of a real run of memtier_benchmark', () => {
   expect(() => totalsOf('connection refused')).toThrow('reported no Ops/sec');
 });
 
-test('a warm-up lasts until the compiler rests, and reports when it reaches its limit', async () => {
+test('a warm-up lasts until the JIT compiler is idle, and reports when it reaches its limit instead', async () => {
   const shares = [0.5, 0.01, 0.2, 0.04, 0, 0.9];
   const run = async () => ({ cpuMicros: shares.length, compilerShare: shares.shift() ?? 1 });
   expect(await warmUp(run, 2)).toEqual({ first: 6, isSteady: true });
@@ -20,7 +20,7 @@ test('a warm-up lasts until the compiler rests, and reports when it reaches its 
   expect(await warmUp(run, 2)).toEqual({ first: 1, isSteady: false });
 });
 
-test('the curve fits any set of cores', () => {
+test('core counts double up to the number of available cores, and CPU lists are parsed', () => {
   expect([1, 2, 6, 8].map(coreCounts)).toEqual([[1], [1, 2], [1, 2, 4, 6], [1, 2, 4, 8]]);
   expect(parseCpuList('2-4,8,10-11')).toEqual([2, 3, 4, 8, 10, 11]);
 });

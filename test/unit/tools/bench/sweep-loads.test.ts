@@ -90,7 +90,7 @@ class SweepServer {
   }
 }
 
-test('each data command has either a load or a reason', () => {
+test('each data command has a benchmark workload, or a listed reason for having none', () => {
   const withLoad = new Set(TEMPLATES.flatMap(parseTemplate).map(commandOf));
   const withoutLoad = COMMANDS.byId
     .filter((command) => (command.usesData || command.spec.keys.length > 0) && !withLoad.has(command))
@@ -105,13 +105,13 @@ test('each data command has either a load or a reason', () => {
   }).toEqual({ missing: [], needless: [] });
 });
 
-test('no load gets an error, runs idle, or makes the data grow or shrink', () => {
+test('no workload gets an error, has no effect unexpectedly, or makes the data grow or shrink', () => {
   const server = new SweepServer();
   const defects = TEMPLATES.flatMap((template) => server.defectsOf(template).map((defect) => `${template}: ${defect}`));
   expect(defects).toEqual(EXPECTED_IDLE.map((template) => `${template}: idle`));
 });
 
-test('the check finds loads that degenerate', () => {
+test('the workload check detects errors, commands without effect, and changes of the data size', () => {
   const server = new SweepServer();
   expect(server.defectsOf('LPOP l:#')).toEqual(['changes sizes']);
   expect(server.defectsOf('APPEND v:# $value')).toEqual(['changes sizes']);
@@ -121,7 +121,7 @@ test('the check finds loads that degenerate', () => {
   expect(server.defectsOf('GET h:#')).toEqual([expect.stringContaining('WRONGTYPE')]);
 });
 
-test('no two clients get the same number for @', () => {
+test('the placeholder @ expands to different numbers for different clients', () => {
   const drawn = [0, 1, 2].flatMap((client) => Array.from({ length: 4 }, operationSource('@', 12, client, 3)));
   expect(drawn.map(Number).sort((a, b) => a - b)).toEqual([...Array(12).keys()]);
 });

@@ -56,7 +56,7 @@ test.each<[string, Reply, string | undefined, string[] | null]>([
   ['forbids the list', error('NOPERM'), undefined, null],
   ['forbids the list, and counts no index', error('NOPERM'), '0', []],
   ['has renamed the command', error("ERR unknown command 'FT._LIST'"), '1', null],
-])('the indexes of another server that %s', async (_, reply, count, names) => {
+])('search indexes are listed, or reported as unknown, for a server that %s', async (_, reply, count, names) => {
   const server: AskedServer = {
     isSkein: false,
     tryAsk: async () => null,

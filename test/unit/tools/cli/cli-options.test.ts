@@ -60,7 +60,7 @@ test.each([
   ['rediss://u:p@[::1]:1', { isTls: true, user: 'u', password: 'p', host: '::1', port: 1 }],
   ['redis://u:p@', { user: 'u', password: 'p' }],
   ['REDIS://', {}],
-])('%s', (uri, parts) => {
+])('the URI %s is parsed into its parts', (uri, parts) => {
   expect(parseServerUri(uri)).toEqual({ isTls: false, ...parts });
 });
 
@@ -75,6 +75,6 @@ test.each([
   ['acl list', false],
   ['migrate h 1 "" 0 10 auth2 u x keys a', true],
   ['get auth', false],
-])('%s: secret is %s', (line, expected) => {
+])('"%s" is treated as containing a secret: %s', (line, expected) => {
   expect(isSecret(line.split(' '))).toBe(expected);
 });

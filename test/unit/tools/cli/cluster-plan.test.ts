@@ -12,7 +12,7 @@ test('the slots are divided as redis-cli does it', () => {
 });
 
 test.each(['aabbcc', 'abcabc', 'aaabbb', 'abcdef', 'aaabbbccc', 'aabbccd'])(
-  'on the hosts %s each node has one role, and no replica is beside its master',
+  'on the hosts %s each node has one role, and no replica is on the host of its master',
   (hosts) => {
     const plan = planCluster(nodesOn(hosts), 3);
     const placed = plan.flatMap(({ node, replicas }) => [node, ...replicas]);

@@ -43,7 +43,7 @@ test('commands and topics are completed in the case that was typed', () => {
   expect(help.completions('help @hyp')).toEqual(['help @hyperloglog']);
 });
 
-test('help for a command, its subcommands, a group, an unknown topic and no topic', () => {
+test('help describes a command, its subcommands or a group, and reports an unknown topic', () => {
   expect(help.text(['dbsize'])).toMatch(/^ {2}DBSIZE\n {2}summary: .+\n {2}since: 1.0.0\n {2}group: server\n$/);
   expect(help.text(['object'])).toContain('  OBJECT ENCODING key\n');
   expect(help.text(['@hyperloglog'])).toContain('  PFCOUNT key [key ...]\n');

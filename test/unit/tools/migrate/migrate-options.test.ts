@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { UsageError } from '../../../../src/tools/cli/option-values.ts';
 import { parseMigrateOptions } from '../../../../src/tools/migrate/migrate-options.ts';
 
-test('the server that is left out is the local one, and a password in the URL wins over the environment', () => {
+test('an omitted server defaults to 127.0.0.1:6379, and a password in the URL overrides the environment', () => {
   const env = { SKEIN_FROM_PASSWORD: 'one', SKEIN_TO_PASSWORD: 'two' };
   expect(parseMigrateOptions(['--to', 'rediss://ann:p%40ss@[::1]:7000'], env)).toMatchObject({
     from: { host: '127.0.0.1', port: 6379, user: '', password: 'one', tls: null },

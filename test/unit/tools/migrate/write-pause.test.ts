@@ -31,6 +31,6 @@ test('a blocking command counts as a write only if the pause may have lapsed', a
   await expect(pause.keep()).rejects.toThrow('accepted writes');
 });
 
-test('a source that counts no commands proves nothing', async () => {
+test('the write pause fails to begin if the source reports no command statistics', async () => {
   await expect(pauseOf({ pops: 0 }).begin()).rejects.toThrow('does not count its commands');
 });

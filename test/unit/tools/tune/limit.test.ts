@@ -90,7 +90,7 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
   ['many evictions', { evictedKeys: 5e5 }, 'memory', 'hit ratio'],
   ['writes that wait for a snapshot', { throttledWrites: 50, changes: 100 }, 'memory', 'snapshot-memory'],
   ['rare evictions and errors', { evictedKeys: 50, oomErrors: 1 }, 'cores', 'more cores'],
-])('%s', (_, { generatorBusy = 0, ...changes }, kind, advice) => {
+])('the expected bottleneck and advice are reported for: %s', (_, { generatorBusy = 0, ...changes }, kind, advice) => {
   expect(limitOf({ ...BUSY, ...changes }, generatorBusy)).toMatchObject({
     kind,
     nextStep: expect.stringContaining(advice),
@@ -115,7 +115,7 @@ test('key shares are scaled by the sample ratio, and a key that enters the ranki
   ]);
 });
 
-test('the figures are those of the time between two readings', () => {
+test('the evidence is computed from the differences between two INFO readings', () => {
   const reading = (n: number) => ({
     clients: 10,
     hotKeys: null,

@@ -66,7 +66,7 @@ test('finds the best value of each setting within the budget', async () => {
   expect(doubtsOf(found, goal)).toEqual([expect.stringContaining('shared the cores')]);
 });
 
-test('a winner that does not win again is dropped', async () => {
+test('a best candidate that does not beat the baseline in a second run is dropped', async () => {
   const found = await search(({ workers }, step) => (workers === 2 && step === 'Workers' ? 200 : 100));
   expect(found).toMatchObject({ winner: BASELINE, change: null });
 });
@@ -96,7 +96,7 @@ test.each([
   ['unclear', [150, 150, 150, 150, 99]],
   ['unclear', [104, 104, 104, 104, 104]],
   ['better', [150, 150, 150, 150, 150, 150, 150, 99]],
-])('%s than 100: %j', (verdict, rates) => {
+])('the verdict against a baseline rate of 100 is "%s" for the rates %j', (verdict, rates) => {
   for (const one of [goal, GOALS.cpu]) expect(verdictOf(trial(rates), trial(rates.map(() => 100)), one)).toBe(verdict);
 });
 

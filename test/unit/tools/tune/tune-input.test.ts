@@ -30,7 +30,7 @@ test.each([
   ['[::1]:7000 --cacert ca.pem', { host: '::1', tls: { cacert: 'ca.pem' } }],
   ['rediss://ann:pw@cache', { port: 6379, user: 'ann', password: 'pw', tls: {} }],
   ['/run/redis.sock', { socket: '/run/redis.sock' }],
-])('--record %s', (line, server) => {
+])('--record %s is parsed into connection options', (line, server) => {
   expect(parseTuneOptions(['--record', ...line.split(' ')]).recordedServer).toMatchObject(server);
 });
 
@@ -38,7 +38,7 @@ test.each([
   ['cmdstat_get:calls=5', 'cmdstat_get:calls=5\r\ncmdstat_client|list:calls=9', 'no application commands'],
   ['', 'cmdstat_blpop:calls=5', 'cannot imitate any of: blpop'],
   ['total_commands_processed:9', 'total_commands_processed:1', 'were reset'],
-])('statistics without a workload: %j to %j', (first, last, reason) => {
+])('deriving a workload fails with a reason for the statistics %j to %j', (first, last, reason) => {
   expect(() => workloadBetween(first, last, 1)).toThrow(reason);
 });
 
@@ -78,7 +78,7 @@ test.each([
   [{ backlog: 128 }, 'somaxconn'],
   [{ diskIsMemory: true }, '--dir'],
   [{ syncMs: 10 }, '100 writes per second'],
-])('advice for %j', (fact, text) => {
+])('the machine property %j gets exactly one matching piece of advice', (fact, text) => {
   expect(adviceFor({ ...GOOD, ...fact })).toEqual([expect.stringContaining(text)]);
 });
 
