@@ -36,7 +36,7 @@ describe('the project', () => {
       expect(text.match(/raft|cluster|replica|master|migrat|http/gi), path).toBeNull();
   });
 
-  test('commands and features draw from the budget of their context, and make none of their own', () => {
+  test('commands and features use the budget of their context, and create none of their own', () => {
     // The HTTP feature is exempt: it must limit the size of requests before they become commands.
     const handlers = sources.filter(({ path }) => /^src\/(commands|features\/(?!http\/))/.test(path));
     const making = handlers.filter(({ text }) =>
@@ -49,7 +49,7 @@ describe('the project', () => {
     expect(sources.flatMap(misshapen)).toEqual([]);
   });
 
-  test('the API of commands has no circle of imports, except between a session and the interfaces of its services', () => {
+  test('the command API has no import cycle, except between a session and the interfaces of its services', () => {
     const api = sources.filter(({ path }) => path.startsWith('src/engine/api/'));
     const names = ['placement', 'read-view', 'server-control', 'session', 'user-keeper', 'waiting'];
     expect(filesInCircles(api).sort()).toEqual(names.map((name) => `src/engine/api/session/${name}.ts`));
@@ -122,7 +122,7 @@ describe('the checks detect', () => {
     ['src/storage/types/a.ts', 'const segment = handle >>> 26;'],
     ['src/resp/a.ts', 'f({ ...{ a, b }, c });'],
     ['src/resp/a.ts', "export * from './b.ts';"],
-  ])('%s: %s', (path, text) => {
+  ])('a banned construct in %s: %s', (path, text) => {
     expect(banned(code(path, text))).toHaveLength(1);
   });
 
@@ -135,7 +135,7 @@ describe('the checks detect', () => {
     ]);
   });
 
-  test('nothing in comments', () => {
+  test('no banned construct in text that is only a comment', () => {
     expect(banned(code('src/resp/a.ts', '// never Date.now()\n/* nor Math.random */ f(any(1));'))).toEqual([]);
   });
 

@@ -18,7 +18,7 @@ function lockedIn(directory: string): [path: string, locked: Locked][] {
   );
 }
 
-test('it brings at most 300 packages: what only some tests or benchmarks need belongs in their own package.json', () => {
+test('npm install adds at most 300 packages: move test-only and benchmark-only ones to their own package.json', () => {
   const isForLinux = ({ os = ['linux'], cpu = ['x64'] }: Locked) => os.includes('linux') && cpu.includes('x64');
   expect(lockedIn('.').filter(([, locked]) => isForLinux(locked)).length).toBeLessThanOrEqual(300);
 });

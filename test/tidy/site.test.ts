@@ -19,7 +19,7 @@ test('the reference of commands has those of the core and of features, with thei
   );
 });
 
-test('the reference of settings has both defaults and the marks', () => {
+test('the settings reference shows defaults with and without a config file, and marks startup-only settings', () => {
   const text = REFERENCES['settings']();
   expect(text).toMatch(/^### appendonly\n\n.+\n\nDefault: `no`, without a configuration file `yes` · yes \| no$/m);
   expect(text).toMatch(/^### raft-peers\n\n.+\n\nDefault: empty · .*at start/m);

@@ -20,7 +20,7 @@ const UNIT = `start_server {} {
 `;
 const adaptedIn = (text: string | null) => Array.from(text!.matchAll(/test .(\w+). \{ adapted;/g), ([, name]) => name);
 
-test('a changed assertion or result marks its own test only, and once', () => {
+test('an edit of an assertion or result marks only the enclosing test as adapted, and only once', () => {
   const first = edited(UNIT, { find: 'assert_equal 1', replace: 'assert_equal 2', adapts: true });
   expect(first).toContain('assert_equal 2 [r get $key]');
   expect(adaptedIn(first)).toEqual(['first']);
@@ -29,14 +29,14 @@ test('a changed assertion or result marks its own test only, and once', () => {
   expect(adaptedIn(edited(UNIT, { find: 'r get c', replace: 'after 1; $&' }))).toEqual([]);
 });
 
-test('a change outside of all tests must name those that it adapts', () => {
+test('an edit outside any test must name the tests that it adapts', () => {
   const edit = { find: 'limit 2', replace: 'limit 3' };
   expect(() => edited(UNIT, { ...edit, adapts: true })).toThrow('no test is around');
   expect(() => edited(UNIT, { ...edit, adapts: /test third/ })).toThrow('no test matches');
   expect(adaptedIn(edited(UNIT, { ...edit, adapts: /^ *test .*/ }))).toEqual(['first', 'second']);
 });
 
-test('`after` limits an edit to the next match, and an edit without a match says so', () => {
+test('`after` limits an edit to the next match, and an edit without a match returns null', () => {
   const once = edited(UNIT, { after: /^ {4}test/, find: /r (get|set)/, replace: 'r type' });
   expect(once).toBe(UNIT.replace('r get $key', 'r type $key'));
   expect(edited(UNIT, { find: 'r del', replace: '' })).toBeNull();
