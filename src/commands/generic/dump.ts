@@ -2,6 +2,7 @@
 
 import { NEVER_FITS } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { Prepared } from '../../engine/api/command-steps.ts';
 import { dumpDialect, refusesRdbVersion } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
@@ -91,7 +92,7 @@ function numberOf(args: Args, index: number): number | null {
   return big === null ? null : Number(big);
 }
 
-export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
   const options = new RestoreOptions();
   if (!options.read(args, reply)) return;
   const old = ctx.findWrite(1);
@@ -102,14 +103,14 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const start = args.starts[3];
   const end = args.ends[3];
   // The payload argument is empty if a journal has supplied the value in parts (part-records.ts).
-  const isFromParts = ctx.build?.isFromParts === true;
+  const isFromParts = prepared.build?.isFromParts === true;
   if (!isFromParts && !hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
   const version = isFromParts ? RDB_VERSION : payloadVersion(args.buf, end);
   if (refusesRdbVersion(ctx, version)) return reply.error(BAD_PAYLOAD);
-  const isWhole = ctx.build?.isChecksumValid ?? hasValidPayloadChecksum(args.buf, start, end);
+  const isWhole = prepared.build?.isChecksumValid ?? hasValidPayloadChecksum(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
-  const build = isWhole ? ctx.build : null;
+  const build = isWhole ? prepared.build : null;
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
   const value = build?.value ?? new RdbValueReader(ks);
   value.spend = (work) => ctx.budget.spend(work);

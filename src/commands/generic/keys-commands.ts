@@ -117,7 +117,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [keyArgument(), keyArgument('newkey', 1)],
     copiesValue: { replaces: () => true },
-    run: (ctx, args, reply) => rename(ctx, args, false, reply),
+    run: (ctx, args, reply, prepared) => rename(ctx, args, false, reply, prepared),
   }),
   command('renamenx', '1.0.0', 3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'insert')], {
     summary: 'Renames a key only if the destination does not exist.',
@@ -125,7 +125,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     history: [['3.2.0', 'Identical source and destination names are no longer an error.']],
     arguments: [keyArgument(), keyArgument('newkey', 1)],
     copiesValue: { replaces: () => false },
-    run: (ctx, args, reply) => rename(ctx, args, true, reply),
+    run: (ctx, args, reply, prepared) => rename(ctx, args, true, reply, prepared),
   }),
   command('copy', '6.2.0', -3, ['write', 'denyoom'], [oneKey(1, 'RO', 'access'), oneKey(2, 'OW', 'update')], {
     summary: 'Copies the value of a key to another key, optionally in another database.',

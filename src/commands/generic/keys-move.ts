@@ -9,7 +9,7 @@
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
 import { copyBlock } from '../../../native-free-shm/tables/table-copy.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { SteppedCopy } from '../../engine/api/command-steps.ts';
+import type { Prepared, SteppedCopy } from '../../engine/api/command-steps.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { databaseArgument } from '../../engine/api/integer-arguments.ts';
 import { reservePayloadRecord } from '../../engine/api/long-records.ts';
@@ -52,16 +52,19 @@ function writeCopy(
   dbTo: number,
   old: number,
   reply: ReplyWriter,
+  { build, stepsResult }: Prepared,
 ): boolean {
   const to = ctx.space(2, dbTo);
-  const stepped = ctx.stepsResult as SteppedCopy | undefined;
+  const stepped = stepsResult as SteppedCopy | undefined;
   const parts = stepped?.parts ?? 0;
   if (from !== to && parts === 0) {
     // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
     if (!reservePayloadRecord(ctx, to, 1, stepped?.bytes ?? from.memoryOf(h, 0), reply, true)) return false;
   }
-  const store = ctx.build === null && isSingleBlock(from, h) ? storeBlock : storeBuilt;
-  const copied = store(ctx, from, h, dbTo, old);
+  const copied =
+    build === null && isSingleBlock(from, h)
+      ? storeBlock(ctx, from, h, dbTo, old)
+      : storeBuilt(ctx, build ?? PayloadBuild.copying(from, h, to), from.expiryOf(h), dbTo, old);
   if (typeof copied === 'string') {
     reply.error(copied);
     return false;
@@ -92,10 +95,15 @@ function storeBlock(ctx: CommandContext, from: Keyspace, h: number, dbTo: number
   return to.createStructure(dbTo, hash, args.buf, start, end, type, root, from.encodingOf(h), expiry, 0);
 }
 
-/** Like `storeBlock`, for the copy that was built in steps, or else for a copy that is built now. */
-function storeBuilt(ctx: CommandContext, from: Keyspace, h: number, dbTo: number, old: number): number | string {
+/** Like `storeBlock`, for a copy that is built element by element. */
+function storeBuilt(
+  ctx: CommandContext,
+  build: PayloadBuild,
+  expiry: number,
+  dbTo: number,
+  old: number,
+): number | string {
   const { ks: to, args } = ctx;
-  const build = ctx.build ?? PayloadBuild.copying(from, h, to);
   const { reader, value } = build;
   const outcome = build.take();
   if (outcome !== READ.ok || !to.reserve(args.length(2) + to.table.growthBytes(to.root(dbTo), 1) + ENTRY_SLACK_BYTES)) {
@@ -103,7 +111,7 @@ function storeBuilt(ctx: CommandContext, from: Keyspace, h: number, dbTo: number
     return value.damage === null ? ERR.OOM : `ERR internal error: the value cannot be copied: ${value.damage.message}`;
   }
   if (old !== 0) to.remove(dbTo, old);
-  return createKey(ctx, 2, dbTo, value, reader, from.expiryOf(h));
+  return createKey(ctx, 2, dbTo, value, reader, expiry);
 }
 
 /**
@@ -118,7 +126,13 @@ function checkMemoryRule(ctx: CommandContext, from: Keyspace, h: number, arg: nu
 }
 
 /** Runs RENAME and RENAMENX. */
-export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply: ReplyWriter): void {
+export function rename(
+  ctx: CommandContext,
+  args: Args,
+  onlyNew: boolean,
+  reply: ReplyWriter,
+  prepared: Prepared,
+): void {
   const db = ctx.db;
   const h = ctx.findWrite(1);
   if (h === 0) return reply.error(ERR.NO_SUCH_KEY);
@@ -134,7 +148,7 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
     if (old !== 0) to.remove(db, old);
     to.rename(db, h, db, ctx.hashOf(2), args.buf, args.starts[2], args.ends[2]);
   } else {
-    if (!writeCopy(ctx, from, h, db, old, reply)) return;
+    if (!writeCopy(ctx, from, h, db, old, reply, prepared)) return;
     from.remove(db, h);
     ctx.effectValue(1, true);
   }
@@ -162,7 +176,7 @@ export function copyReplaces(args: Args): boolean {
   return false;
 }
 
-export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
   let dbTo = ctx.db;
   let replace = false;
   for (let i = 3; i < args.count; i++) {
@@ -184,7 +198,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (old !== 0 && !replace) return reply.integer(0);
   checkMemoryRule(ctx, from, h, 2, dbTo);
   const oldType = replacedType(ctx.ks, old);
-  if (!writeCopy(ctx, from, h, dbTo, old, reply)) return;
+  if (!writeCopy(ctx, from, h, dbTo, old, reply, prepared)) return;
   ctx.signalModified(2, GENERIC_EVENT.copy_to, 1, dbTo);
   signalOverwrite(ctx, 2, oldType, from.typeOf(h), dbTo);
   reply.integer(1);

@@ -17,6 +17,7 @@ import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { CommandSettings } from '../../engine/api/command-settings.ts';
+import { NOTHING_PREPARED } from '../../engine/api/command-steps.ts';
 import { REACH } from '../../engine/api/spec/command-info.ts';
 import { fitsAttachedRead, stateAllowsAttachedRead } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
@@ -186,7 +187,7 @@ export class LocalReads {
     reply.rewind(0);
     ctx.begin(args, reply, db, nowMs, true);
     if (isJournalled && !this.isDurable(command, args)) return false;
-    command.run!(ctx, args, reply);
+    command.run!(ctx, args, reply, NOTHING_PREPARED);
     if (ctx.large.active) ctx.large.finish(reply);
     // A reply that exceeds the size limit may be incomplete, so leave that case to the server.
     return !reply.isTruncated && reply.pos <= reply.max;

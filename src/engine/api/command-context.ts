@@ -16,7 +16,6 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
 import { NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
@@ -169,20 +168,6 @@ export class CommandContext implements RecordingOperation {
   servesWaiter = false;
   /** Tracks the running command's large string values, whose bytes are copied while no latch is held. */
   large = new LargeValues();
-  /**
-   * The value decoded from the running command's payload argument, if it was built before the handler runs
-   * (CommandSpec.payloadArg).
-   */
-  build: PayloadBuild | null = null;
-  /**
-   * The result of the running command's steps, if they ran before the handler (CommandSpec.steps); otherwise undefined.
-   */
-  stepsResult: unknown = undefined;
-  /**
-   * Set during a step that runs under a shared latch. Returns true if another thread is waiting to acquire that latch
-   * exclusively.
-   */
-  isLatchContended: (() => boolean) | null = null;
   /** The process-wide shared state, indexed by PROCESS. Null only in tests. */
   process: Int32Array | null = null;
   /**

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { CommandError } from './command-error.ts';
-import type { Steps } from './command-steps.ts';
+import type { Prepared, Steps } from './command-steps.ts';
 import type { Session } from './session/session.ts';
 import type { CommandFacts } from './spec/spec.ts';
 
@@ -15,7 +15,7 @@ import type { CommandFacts } from './spec/spec.ts';
  * A handler that runs under the latches of the shards of all its keys. It must finish all validation before its first
  * change (rule "half a change ends the process").
  */
-export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter) => void;
+export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared) => void;
 /**
  * A handler that runs without latches on the client's thread. Used for connection state, settings and introspection.
  */
@@ -31,9 +31,10 @@ export interface CommandSpec extends CommandFacts {
   /**
    * Long-running work that is done in steps before `run`, which obtains the result with `resultOfSteps`. `args` remain
    * valid across the steps. The command must set `runsOnClientThread`, and must have either reach 'all' or a single
-   * key. That key is routed again in each step (`ctx.hashes`, `ctx.shardOfArg`).
+   * key. That key is routed again in each step (`ctx.hashes`, `ctx.shardOfArg`). `isLatchContended` returns true if a
+   * step shares its latch (`sharesSteps`) and another thread waits to acquire that latch exclusively.
    */
-  steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
+  steps?: (ctx: CommandContext, args: Args, isLatchContended: () => boolean) => Steps<unknown>;
   /** True if the steps and `run` only read the command's single key, so they may run under a shared latch. */
   sharesSteps?: boolean;
   /**
@@ -56,10 +57,10 @@ export interface CommandSpec extends CommandFacts {
  * that the shard is unmodified, so the handler may have allocated and freed blocks before throwing.
  */
 export function replyingErrors(run: DataHandler): DataHandler {
-  return (ctx, args, reply) => {
+  return (ctx, args, reply, prepared) => {
     const start = reply.pos;
     try {
-      run(ctx, args, reply);
+      run(ctx, args, reply, prepared);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       reply.rewind(start);

@@ -1,4 +1,5 @@
 /** Support for long-running commands that execute in steps, between which other commands run (CommandSpec.steps). */
+import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { CommandContext } from './command-context.ts';
 
 /**
@@ -9,7 +10,17 @@ import type { CommandContext } from './command-context.ts';
 export type Steps<Result = void> = Generator<number, Result, void>;
 export const NO_LATCH = -1;
 
-/** The `stepsResult` after a value was copied in steps (CommandSpec.copiesValue). `ctx.build` is the copy. */
+/** The work that was done in steps before a command's handler runs. The handler receives it as a parameter. */
+export interface Prepared {
+  /** The value that was built from a long payload (CommandSpec.payloadArg) or copied (CommandSpec.copiesValue). */
+  readonly build: PayloadBuild | null;
+  /** The result of CommandSpec.steps, or the SteppedCopy. It is undefined if no steps have run. */
+  readonly stepsResult: unknown;
+}
+
+export const NOTHING_PREPARED: Prepared = { build: null, stepsResult: undefined };
+
+/** The `stepsResult` after a value was copied in steps. */
 export interface SteppedCopy {
   /** The memory that the copy uses. */
   readonly bytes: number;
@@ -21,8 +32,8 @@ export interface SteppedCopy {
  * Returns the result of the running command's steps. In EXEC and scripts, which already hold all required latches, the
  * steps have not run yet, so this runs them to completion first.
  */
-export function resultOfSteps<Result>(ctx: CommandContext, begin: () => Steps<Result>): Result {
-  return ctx.stepsResult === undefined ? runToCompletion(ctx, begin()) : (ctx.stepsResult as Result);
+export function resultOfSteps<Result>(ctx: CommandContext, prepared: Prepared, begin: () => Steps<Result>): Result {
+  return prepared.stepsResult === undefined ? runToCompletion(ctx, begin()) : (prepared.stepsResult as Result);
 }
 
 /**

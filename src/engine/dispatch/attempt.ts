@@ -1,10 +1,10 @@
 /** The options of one attempt to run a command: how to acquire its latches, and what earlier attempts have prepared. */
-import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
+import type { Prepared } from '../api/command-steps.ts';
 
 /** A waiting command requests priority for its latches after this number of failed attempts. */
 export const ATTEMPTS_BEFORE_PRIORITY = 8;
 
-export interface Attempt {
+export interface Attempt extends Prepared {
   /**
    * If true, a BUSY result registers this thread to be woken when the command can be retried. If false, the thread
    * spins briefly on a busy latch, and the caller decides how to retry.
@@ -17,10 +17,6 @@ export interface Attempt {
    * slot). If the check returns false, the result is GATE.
    */
   readonly confirm: (() => boolean) | null;
-  /** The value that was built from a long payload. The handler reads it as `ctx.build`. */
-  readonly build: PayloadBuild | null;
-  /** The result of the command's `CommandSpec.steps`. The handler reads it as `ctx.stepsResult`. */
-  readonly stepsResult: unknown;
 }
 
 /**

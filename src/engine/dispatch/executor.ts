@@ -34,6 +34,7 @@ import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../api/budget.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { CommandError } from '../api/command-error.ts';
+import type { Prepared } from '../api/command-steps.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import type { LargeValues } from '../api/large-values.ts';
 import { KeyVersions } from '../api/records/key-versions.ts';
@@ -203,9 +204,7 @@ export class Executor {
     else result = this.beginExclusive(command, args, reply, db, noTouch);
     if (result === DONE) {
       this.touchHeld(command, args);
-      if (attempt.waits) this.setPrepared(attempt.build, attempt.stepsResult);
-      if (!this.runAndPublish(command, args, reply, isShared)) result = NEEDS_LATCHES;
-      if (attempt.waits) this.setPrepared(null, undefined);
+      if (!this.runAndPublish(command, args, reply, isShared, attempt)) result = NEEDS_LATCHES;
     }
     this.latching.release();
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
@@ -213,16 +212,9 @@ export class Executor {
   }
 
   /** Runs a write after `beginExclusive`, with what its steps have prepared. The latches stay held. */
-  runPrepared(command: Command, args: Args, reply: ReplyWriter, build: Attempt['build'], stepsResult: unknown): void {
+  runPrepared(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
     this.touchHeld(command, args);
-    this.setPrepared(build, stepsResult);
-    this.runAndPublish(command, args, reply, false);
-    this.setPrepared(null, undefined);
-  }
-
-  private setPrepared(build: Attempt['build'], stepsResult: unknown): void {
-    this.ctx.build = build;
-    this.ctx.stepsResult = stepsResult;
+    this.runAndPublish(command, args, reply, false, prepared);
   }
 
   /** Begins a single-command operation under exclusive latches. Any result but DONE means the command must wait. */
@@ -240,10 +232,10 @@ export class Executor {
    * Runs a command as an operation of its own, under latches that the caller holds. Returns false, without a reply, if
    * the latches are shared and the command needs exclusive latches.
    */
-  runAndPublish(command: Command, args: Args, reply: ReplyWriter, isShared: boolean): boolean {
-    if (isShared) return this.sharedReads.run(command, args, reply);
+  runAndPublish(command: Command, args: Args, reply: ReplyWriter, isShared: boolean, prepared: Prepared): boolean {
+    if (isShared) return this.sharedReads.run(command, args, reply, prepared);
     const start = reply.pos;
-    this.runCommand(command, args, reply);
+    this.runCommand(command, args, reply, prepared);
     if (this.publish()) this.batch.markWrite(command, start);
     return true;
   }
@@ -296,7 +288,7 @@ export class Executor {
    * that it has changed and read, and stages its effects. If the handler throws before its first change, the reply is
    * an error.
    */
-  runCommand(command: Command, args: Args, reply: ReplyWriter): void {
+  runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
     const { ctx, large } = this;
     if (ASSERTS_LATCHES) this.latching.assertions.mayRun(ctx, true);
     const start = reply.pos;
@@ -309,9 +301,10 @@ export class Executor {
     ctx.counters[LATCH_COMMANDS]++;
     if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
-      if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.capacityError);
-      else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
-      else command.run!(ctx, args, reply);
+      if ((ctx.writes = command.isWrite) && !this.reserve(command, args, prepared.build !== null))
+        reply.error(this.capacityError);
+      else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply, prepared);
+      else command.run!(ctx, args, reply, prepared);
       if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
       if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.recordReads(command, args, ctx.reads);
       if (changes !== null) this.shown.record(command, args, changes, additions);
@@ -357,7 +350,7 @@ export class Executor {
    * EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. On failure, returns false
    * and stores the error in `capacityError`.
    */
-  private reserve(command: Command, args: Args): boolean {
+  private reserve(command: Command, args: Args, isBuilt: boolean): boolean {
     const ctx = this.ctx;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
@@ -367,7 +360,7 @@ export class Executor {
       this.memory.maxBytes !== 0 &&
       !ctx.inScript &&
       !ctx.obeysUpstream &&
-      ctx.build === null &&
+      !isBuilt &&
       (this.isInQueuedExec
         ? this.memory.isContainerFull(-this.large.privateBytes)
         : this.memory.isRefusing(-this.large.privateBytes))
@@ -381,7 +374,7 @@ export class Executor {
     if (frame >= MIN_REFUSED_BYTES && deniable && this.isLargerThanMemoryLimit(command, args, frame))
       return this.refuse(NEVER_FITS);
     // The RDB reader reserves memory element by element, because a DUMP payload can be larger than the largest block.
-    const isDecoded = ctx.build !== null || (command.payloadArg !== 0 && command.spec.payloadSource === undefined);
+    const isDecoded = isBuilt || (command.payloadArg !== 0 && command.spec.payloadSource === undefined);
     const own = frame - (isDecoded ? args.length(command.payloadArg) : this.large.privateBytes);
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;

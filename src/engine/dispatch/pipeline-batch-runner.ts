@@ -24,6 +24,7 @@ import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
+import { NOTHING_PREPARED } from '../api/command-steps.ts';
 import type { Session } from '../api/session/session.ts';
 import { DONE } from '../api/session/verdict.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
@@ -184,7 +185,7 @@ export class PipelineBatchRunner {
     ctx.hashes[command.firstKey] = args.keyHash;
     ctx.beginNext(args);
     if (ctx.rules !== null) executor.touchByDurabilityRule(command, args);
-    return executor.runAndPublish(command, args, this.reply, this.isShared);
+    return executor.runAndPublish(command, args, this.reply, this.isShared, NOTHING_PREPARED);
   }
 
   /** Returns true if the batch can continue after a command that may have served blocked clients. */

@@ -10,6 +10,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
+import { NOTHING_PREPARED } from '../api/command-steps.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../api/session/verdict.ts';
 import type { Attempt } from './attempt.ts';
 import type { Executor } from './executor.ts';
@@ -105,9 +106,7 @@ export class RecordApplier {
   applyHeld(command: Command, args: Args, db: number, reply: ReplyWriter, build: PayloadBuild | null): void {
     const { executor } = this;
     executor.ctx.beginNextOfBatch(args, db, false);
-    executor.ctx.build = build;
-    executor.runCommand(command, args, reply);
-    executor.ctx.build = null;
+    executor.runCommand(command, args, reply, build === null ? NOTHING_PREPARED : { ...NOTHING_PREPARED, build });
     if (executor.large.active) executor.large.finish(reply);
   }
 

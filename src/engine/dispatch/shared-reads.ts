@@ -18,6 +18,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
+import type { Prepared } from '../api/command-steps.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
@@ -58,7 +59,7 @@ export class SharedReads {
   }
 
   /** Like Executor.runCommand. Returns false and discards the reply if the command needs exclusive latches. */
-  run(command: Command, args: Args, reply: ReplyWriter): boolean {
+  run(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): boolean {
     const { executor, ctx } = this;
     if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(ctx, false);
     const { counters, changes } = ctx;
@@ -71,7 +72,7 @@ export class SharedReads {
     reply.mustFinish = null;
     this.setReadOnly(true);
     try {
-      command.run!(ctx, args, reply);
+      command.run!(ctx, args, reply, prepared);
       if (changes !== null) executor.shown.record(command, args, changes, changes.additions);
     } catch (error) {
       ctx.large.dropReplies();

@@ -118,10 +118,10 @@ export function queryHandlers(
 ): Pick<CommandSpec, 'steps' | 'run' | 'runInView'> {
   return {
     steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, query, unknown),
-    run: replyingErrors((ctx, args, reply) => {
+    run: replyingErrors((ctx, args, reply, prepared) => {
       checkAllShards(ctx);
       // Take the RESP version from `reply`, because a script's version can differ from the session's.
-      const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, query, unknown));
+      const call = resultOfSteps(ctx, prepared, () => querySteps(ctx, args, reply.resp, query, unknown));
       if (typeof call === 'string') reply.error(call);
       else if (call instanceof CommandError) call.writeTo(reply);
       else if (!call.isCurrent) reply.error(REPLACED);

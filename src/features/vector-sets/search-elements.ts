@@ -1,6 +1,7 @@
 /** The arguments and replies of VSIM and VLINKS. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { Steps } from '../../engine/api/command-steps.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
+import type { Prepared } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -107,7 +108,8 @@ function replyHits({ hits, request: { withScores, withAttributes } }: Similarity
   }
 }
 
-export const vsimSteps = (ctx: CommandContext): Steps<unknown> => searchSteps(ctx, readVsim);
+export const vsimSteps: CommandSpec['steps'] = (ctx, _args, isLatchContended) =>
+  searchSteps(ctx, isLatchContended, readVsim);
 
 /**
  * Writes the empty reply for a missing key. As in Redis, the arguments are not validated, but WITHSCORES or WITHATTRIBS
@@ -119,10 +121,10 @@ function replyNoHits(args: Args, reply: ReplyWriter): void {
   reply.emptyArray();
 }
 
-export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
   const set = openSet(ctx, ctx.findRead(1));
   if (set === null) replyNoHits(args, reply);
-  else replyHits(finishedSearch(ctx, set, readVsim), reply);
+  else replyHits(finishedSearch(ctx, set, readVsim, prepared), reply);
 }
 
 /** Returns the HNSW graph of a set if the element is linked in that graph, otherwise null. */
@@ -146,8 +148,8 @@ function readNeighbors({ args }: CommandContext, set: OpenSet): SearchRequest {
   };
 }
 
-export const vlinksSteps = (ctx: CommandContext): Steps<unknown> =>
-  searchSteps(ctx, (_, set) => {
+export const vlinksSteps: CommandSpec['steps'] = (ctx, _args, isLatchContended) =>
+  searchSteps(ctx, isLatchContended, (_, set) => {
     const element = findElement(set, ctx.args, 2);
     return element === 0 || graphWith(set, element) !== null ? null : readNeighbors(ctx, set);
   });
@@ -182,14 +184,14 @@ function replyLinks(
  * VLINKS. For an element that is not linked in the graph, replies with one layer that contains its exact nearest
  * neighbors.
  */
-export function vlinks(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function vlinks(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
   if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, 'withscores'))) throw wrongArity('VLINKS');
   const set = openSet(ctx, ctx.findRead(1));
   const element = findElement(set, args, 2);
   if (set === null || element === 0) return reply.null();
   const graph = graphWith(set, element);
   if (graph !== null) return replyLinks(set, graph, element, args.count > 3, reply);
-  const search = finishedSearch(ctx, set, readNeighbors);
+  const search = finishedSearch(ctx, set, readNeighbors, prepared);
   reply.array(1);
   replyHits(search, reply);
 }

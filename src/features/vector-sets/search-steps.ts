@@ -5,7 +5,7 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
-import { NO_LATCH, runToCompletion, type Steps } from '../../engine/api/command-steps.ts';
+import { NO_LATCH, type Prepared, runToCompletion, type Steps } from '../../engine/api/command-steps.ts';
 import { TimeSlice } from '../vectors/time-slice.ts';
 import { type OpenSet, openSet } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
@@ -55,6 +55,7 @@ function* searchSet(
   first: OpenSet,
   lookUp: () => OpenSet | null,
   readRequest: RequestReader,
+  isLatchContended: () => boolean,
 ): Steps<Outcome | null> {
   const identity = identityOf(first);
   const changes = changesOf(first);
@@ -65,7 +66,7 @@ function* searchSet(
     // A step ends early when another thread wants the latch. The following step does not, so that writes cannot starve
     // the search.
     let hasGivenWay = false;
-    const givesWay = (): boolean => (hasGivenWay ||= ctx.isLatchContended?.() === true);
+    const givesWay = (): boolean => (hasGivenWay ||= isLatchContended());
     const nextTimeSlice = (): TimeSlice => {
       const timeSlice = new TimeSlice(STEP_MICROS, hasGivenWay ? null : givesWay);
       hasGivenWay = false;
@@ -88,12 +89,16 @@ function* searchSet(
  * Runs the search steps for the key in argument 1. Returns null if the key contains no vector set, or was overwritten
  * too often. A CommandError is not thrown, but stored in the outcome for `finishedSearch`.
  */
-export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): Steps<Outcome | null> {
+export function* searchSteps(
+  ctx: CommandContext,
+  isLatchContended: () => boolean,
+  readRequest: RequestReader,
+): Steps<Outcome | null> {
   for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
     yield ctx.shardOfArg[1];
     const set = peekSet(ctx);
     if (set === null) return null;
-    const outcome = yield* searchSet(ctx, set, () => peekSet(ctx), readRequest);
+    const outcome = yield* searchSet(ctx, set, () => peekSet(ctx), readRequest, isLatchContended);
     if (outcome !== null) return outcome;
     ctx.budget.releaseTo(0);
   }
@@ -101,8 +106,8 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
 }
 
 /** Returns the result of the command's steps, or null if there is no result or the result is out of date. */
-function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
-  const outcome = ctx.stepsResult as Outcome | null | undefined;
+function usableOutcome(ctx: CommandContext, set: OpenSet, { stepsResult }: Prepared): Outcome | null {
+  const outcome = stepsResult as Outcome | null | undefined;
   if (outcome?.identity !== identityOf(set) || outcome.found === null) return null;
   // A client with CLIENT TRACKING caches the reply until the next invalidation, so the reply must reflect all earlier
   // changes.
@@ -117,12 +122,19 @@ export function finishedSearch(
   ctx: CommandContext,
   set: OpenSet,
   readRequest: (ctx: CommandContext, set: OpenSet) => SearchRequest,
+  prepared: Prepared,
 ): SimilaritySearch {
   const { found } =
-    usableOutcome(ctx, set) ??
+    usableOutcome(ctx, set, prepared) ??
     runToCompletion(
       ctx,
-      searchSet(ctx, set, () => set, readRequest),
+      searchSet(
+        ctx,
+        set,
+        () => set,
+        readRequest,
+        () => false,
+      ),
     )!;
   if (found instanceof CommandError) throw found;
   return found!;

@@ -21,6 +21,7 @@ import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
+import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
 import { BUSY, DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
@@ -175,7 +176,7 @@ export class AtomicBatch {
     ctx.reply = reply;
     this.hitLockedKey = this.hasLocks && executor.locks.blocksCommand(command, args);
     if (this.hitLockedKey) reply.error(KEY_IS_MOVING);
-    else executor.runCommand(command, args, reply);
+    else executor.runCommand(command, args, reply, NOTHING_PREPARED);
     return DONE;
   }
 

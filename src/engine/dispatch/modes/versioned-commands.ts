@@ -7,6 +7,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
+import { NOTHING_PREPARED, type Prepared } from '../../api/command-steps.ts';
 import type { HistoryEntry } from '../../api/records/key-history.ts';
 import type { KeyVersions } from '../../api/records/key-versions.ts';
 import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
@@ -39,24 +40,24 @@ export class VersionedCommands {
     this.versions = versions;
   }
 
-  run(command: Command, args: Args, reply: ReplyWriter): void {
+  run(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
     const { ctx, readView } = this;
     if (command.isWrite) {
       const refusal = readView === null ? null : this.refuseWrite(command, args);
-      return refusal === null ? this.write(command, args, reply) : reply.error(refusal);
+      return refusal === null ? this.write(command, args, reply, prepared) : reply.error(refusal);
     }
     if (readView !== null && (command.flagBits & FLAG.readonly) !== 0 && !this.isWritable(command, args))
       return this.readFromView(readView, command, args, reply);
-    command.run!(ctx, args, reply);
+    command.run!(ctx, args, reply, prepared);
     if (ctx.dirty > 0) this.markKeys(this.executor.router.keysOf(command, args));
   }
 
-  private write(command: Command, args: Args, reply: ReplyWriter): void {
+  private write(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
     const { ctx, executor, versions } = this;
     const keys = this.writtenKeys(command, args);
     const entries = versions.writesHistory ? this.historyEntries(command, args, keys) : null;
     const mutations = executor.mutations();
-    command.run!(ctx, args, reply);
+    command.run!(ctx, args, reply, prepared);
     const isRecorded = ctx.dirty > 0 || ctx.hasExplicitEffects;
     // Also mark the keys after changes that produce no record, such as updating a stream consumer's seen time.
     if (isRecorded || executor.mutations() !== mutations) this.markKeys(keys);
@@ -137,7 +138,7 @@ export class VersionedCommands {
     ctx.readView = readView;
     ctx.nowMs = readView.atMs;
     try {
-      (command.spec.runInView ?? command.run!)(ctx, args, reply);
+      (command.spec.runInView ?? command.run!)(ctx, args, reply, NOTHING_PREPARED);
     } catch (error) {
       if (!(error instanceof ReadViewError)) throw error;
       ctx.large.dropReplies(pinned);

@@ -35,6 +35,7 @@ import {
 import type { Users } from '../../acl/users.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
+import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
@@ -370,7 +371,7 @@ export class ReadyKeys {
 
   private run(command: Command): void {
     const { executor, args, reply } = this;
-    executor.runCommand(command, args, reply);
+    executor.runCommand(command, args, reply, NOTHING_PREPARED);
     if (executor.publish()) executor.batch.wrote = true;
     if (executor.large.active) executor.finishLarge(reply, 0, command);
   }

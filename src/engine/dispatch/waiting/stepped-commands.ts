@@ -31,7 +31,14 @@ export class StepRun {
     this.command = command;
     this.args = args;
     this.budget = executor.ctx.newBudget('steps', args, reply);
-    this.steps = command.spec.steps!(executor.ctx, args);
+    this.steps = command.spec.steps!(executor.ctx, args, () => this.isLatchContended());
+  }
+
+  private isLatchContended(): boolean {
+    const { ctx, latching } = this.executor;
+    return (
+      this.shard !== NO_LATCH && ctx.spaces[this.shard].arena.isReadOnly && latching.latches[this.shard].isContended()
+    );
   }
 
   /**
@@ -96,12 +103,10 @@ export class StepRun {
     try {
       if (!sharedReads.begin(this.args, ctx.reply, db, true)) return false;
       arena.isReadOnly = true;
-      ctx.isLatchContended = () => latch.isContended();
       this.next();
       return true;
     } finally {
       arena.isReadOnly = false;
-      ctx.isLatchContended = null;
       latch.release();
     }
   }

@@ -220,7 +220,10 @@ export class CopyRun {
     const { build } = this;
     const copy: SteppedCopy = { bytes: this.exemptBytes, parts: this.parts?.count ?? 0 };
     this.exempt(-this.exemptBytes);
-    executor.runPrepared(this.call.command, this.call.args, reply, build, build === null ? undefined : copy);
+    executor.runPrepared(this.call.command, this.call.args, reply, {
+      build,
+      stepsResult: build === null ? undefined : copy,
+    });
     this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
     executor.latching.release();
     return DONE;

@@ -1,5 +1,7 @@
 /** JSON.SET, and the helpers that JSON.MSET and JSON.MERGE share with it. */
+
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Prepared } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { reserveRecord } from '../../../engine/api/long-records.ts';
 import { runToEnd } from '../../../env/pauses.ts';
@@ -88,21 +90,21 @@ export class LongValue implements ValueSource {
   }
 }
 
-export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter, { build }: Prepared): void {
   const { condition, floats } = args.count === 4 ? NO_OPTIONS : readOptions(args);
   const path = pathArgument(ctx, 2);
-  const text = ctx.build === null ? valueToSet(ctx, floats) : (ctx.build.source as LongValue).text();
+  const text = build === null ? valueToSet(ctx, floats) : (build.source as LongValue).text();
   const entry = documentEntry(ctx, ctx.findWrite(1));
   // Reserve journal space explicitly: the text with rounded numbers can be many times as long as the argument.
   if (floats !== null && !reserveRecord(ctx, ctx.ks, 1, text.end - text.start, reply)) return;
   if (path.segments.length === 0) {
     if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
-    if (ctx.build === null) {
+    if (build === null) {
       reserveDocument(ctx, 1, text);
       setDocument(ctx, 1, entry, text);
     } else {
-      if (ctx.build.take() !== READ.ok) throw new JsonError(ERR.OOM);
-      linkDocument(ctx, 1, entry, ctx.build.value.root);
+      if (build.take() !== READ.ok) throw new JsonError(ERR.OOM);
+      linkDocument(ctx, 1, entry, build.value.root);
     }
     ctx.signalModified(1, JSON_EVENT['json.set']);
     if (floats !== null) recordText(ctx, text, condition);

@@ -9,7 +9,7 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
 import { type DataHandler, replyingErrors } from '../../../engine/api/command-spec.ts';
-import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
+import { type Prepared, resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -33,19 +33,19 @@ const CATALOG_FULL = 'OOM the definition of the index exceeds the memory availab
 const UNKNOWN_INDEX = 'Unknown index name';
 
 /** Changes the catalog. Returns the command to journal, or null if nothing changed. */
-type Change = (ctx: CommandContext, catalog: Catalog, texts: string[]) => readonly string[] | null;
+type Change = (ctx: CommandContext, catalog: Catalog, texts: string[], prepared: Prepared) => readonly string[] | null;
 
 /**
  * Wraps `change` in a command handler that journals its result in all shards. `worksInCluster` allows the command in
  * cluster mode: a loaded data set can contain an index, and it must be possible to drop it there.
  */
 function definitionHandler(change: Change, worksInCluster = false): DataHandler {
-  return replyingErrors((ctx, args, reply) => {
+  return replyingErrors((ctx, args, reply, prepared) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
     const catalog = catalogOf(ctx.scripting!.store);
     const texts = translateRedisRecord(ctx, catalog, textsOf(args, ctx.budget));
-    const record = texts === null ? null : change(ctx, catalog, texts);
+    const record = texts === null ? null : change(ctx, catalog, texts, prepared);
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
       for (const word of record) effect.argText(word);
@@ -95,7 +95,7 @@ function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
     throw new SearchError(CATALOG_FULL);
 }
 
-export const ftCreate = definitionHandler((ctx, catalog, [, ...rest]) => {
+export const ftCreate = definitionHandler((ctx, catalog, [, ...rest], prepared) => {
   if (ctx.db !== 0) throw new SearchError('Cannot create index on db != 0');
   const words = ['FT.CREATE', ...rest];
   checkSize(ctx, words[1], words);
@@ -115,7 +115,7 @@ export const ftCreate = definitionHandler((ctx, catalog, [, ...rest]) => {
   const create = (): void => catalog.put(words, []);
   if (index.skipsAt.size > 0) {
     // An internal command (no session) is restoring a snapshot, so there are no queued keys to drain.
-    if (ctx.session !== null) resultOfSteps(ctx, () => createSteps(ctx));
+    if (ctx.session !== null) resultOfSteps(ctx, prepared, () => createSteps(ctx));
     createEmpty(ctx, words[1], create);
   } else create();
   return words;
@@ -180,7 +180,7 @@ export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null
   }
 }
 
-export const ftDropindex = definitionHandler((ctx, catalog, texts) => {
+export const ftDropindex = definitionHandler((ctx, catalog, texts, prepared) => {
   // Some versions of redis-py send an empty argument in place of DD.
   const hasOption = texts.length > 3 || (texts[2] ?? '') !== '';
   if (hasOption && !deletesDocuments(ctx.args)) throw new ArgumentCursor(texts, texts.length - 1).unknown();
@@ -189,7 +189,7 @@ export const ftDropindex = definitionHandler((ctx, catalog, texts) => {
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
   checkClientOf(ctx, catalog, name);
   // A replayed record skips DD, because each deletion was journaled as a separate DEL.
-  const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
+  const error = ctx.isRecord ? null : resultOfSteps(ctx, prepared, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
     // Inside EXEC or a script, some keys may already be deleted. Journal their DEL records instead of this command.
     ctx.hasExplicitEffects = true;

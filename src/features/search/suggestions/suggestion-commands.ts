@@ -5,7 +5,7 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
 import { type CommandSpec, replyingErrors } from '../../../engine/api/command-spec.ts';
-import { runToCompletion, type Steps } from '../../../engine/api/command-steps.ts';
+import { type Prepared, runToCompletion, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import {
   commandFamily,
@@ -173,8 +173,13 @@ function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch |
  * Returns the completions that the steps found. Searches synchronously instead if no steps ran, as in transactions and
  * scripts, or if their result is stale.
  */
-function completionsOf(ctx: CommandContext, root: number, request: CompletionRequest): Completion[] {
-  const outcome = ctx.stepsResult as CompletionSearch | CommandError | null | undefined;
+function completionsOf(
+  ctx: CommandContext,
+  root: number,
+  request: CompletionRequest,
+  prepared: Prepared,
+): Completion[] {
+  const outcome = prepared.stepsResult as CompletionSearch | CommandError | null | undefined;
   if (outcome instanceof CommandError) throw outcome;
   const found = outcome?.completions(root) ?? null;
   if (found !== null) return found;
@@ -184,13 +189,13 @@ function completionsOf(ctx: CommandContext, root: number, request: CompletionReq
   return search.completions(root)!;
 }
 
-function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
   const { isFuzzy, withScores, withPayloads, max } = readOptions(args);
   const root = rootOf(ctx, ctx.findRead(1));
   const prefix = textArgument(args);
   if (root === 0 || prefix === null) return reply.emptyArray();
   const dictionaries = suggestionStoreOf(ctx.ks);
-  const completions = completionsOf(ctx, root, { prefix, isFuzzy, max });
+  const completions = completionsOf(ctx, root, { prefix, isFuzzy, max }, prepared);
   reply.array(completions.length * (1 + +withScores + +withPayloads));
   for (const { entry, score } of completions) {
     const { text: found, payload } = suggestionOf(dictionaries.member(entry));

@@ -97,8 +97,8 @@ test('a handler that modifies its shard under a shared latch is aborted, and rer
   const get = server.parts().executor.commands.byName('get')!;
   const handler = get.run!;
   const readOnly: boolean[] = [];
-  const changing: typeof handler = (ctx, args, reply) => {
-    handler(ctx, args, reply);
+  const changing: typeof handler = (ctx, args, reply, prepared) => {
+    handler(ctx, args, reply, prepared);
     readOnly.push(ctx.ks.arena.isReadOnly);
     ctx.ks.arena.release(ctx.ks.arena.allocate(16));
   };
