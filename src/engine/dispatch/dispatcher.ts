@@ -33,7 +33,7 @@ import {
   GATE,
   LATER,
   PARKED,
-  REDIRECT,
+  type Redirect,
   RUN,
 } from '../api/session/verdict.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
@@ -221,7 +221,7 @@ export class Dispatcher {
     let waitsForPlacement = false;
     if (this.placement !== null) {
       const verdict = this.placement.arrive(session, command, args, bits);
-      if (verdict === REDIRECT) return this.redirect(session, command!, args, start);
+      if (typeof verdict === 'string') return this.redirect(session, command!, args, verdict);
       if (verdict === BUSY || verdict === CONFIRM) waitsForPlacement = true;
       else if (verdict !== RUN) return verdict;
     }
@@ -300,11 +300,12 @@ export class Dispatcher {
    * Replies with a redirect to another node. Validation and ACL errors take precedence, so that an unauthorized client
    * cannot learn the addresses of the nodes.
    */
-  private redirect(session: Session, command: Command, args: Args, start: number): DispatchResult {
+  private redirect(session: Session, command: Command, args: Args, redirect: Redirect): DispatchResult {
+    const start = this.reply.pos;
     const refusal = validateRequest(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     session.lastCommand = command.id;
-    return this.replies.redirect(session, command, this.placement!.error, start);
+    return this.replies.redirect(session, command, redirect, start);
   }
 
   /**

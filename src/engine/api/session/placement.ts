@@ -36,14 +36,11 @@ export interface StreamTunnel {
 
 /** The hooks by which a feature decides where a command runs and which data this node serves. */
 export abstract class Placement {
-  /** The error reply after the verdict REDIRECT. */
-  error = '';
-
   // ---- requests
 
   /**
    * Called first for every command, including a command that MULTI will queue. `command` is null if it is unknown.
-   * Returns RUN; BUSY or CONFIRM, which both make the command wait; REDIRECT; or ANSWERED, PARKED or LATER if the
+   * Returns RUN; BUSY or CONFIRM, which both make the command wait; a Redirect; or ANSWERED, PARKED or LATER if the
    * placement has handled the command itself.
    */
   abstract arrive(
@@ -64,10 +61,10 @@ export abstract class Placement {
     return RUN;
   }
 
-  /** Called before each attempt to run a waiting command. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
+  /** Called before each attempt to run a waiting command. Returns RUN, BUSY, CONFIRM, a Redirect or RETRY. */
   abstract resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY;
 
-  /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
+  /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or a Redirect. */
   confirm(_session: Session, _command: CommandInfo, _args: Args): Exclude<AdmissionResult, typeof CONFIRM> {
     return RUN;
   }

@@ -35,10 +35,11 @@ export type DispatchResult = typeof ANSWERED | typeof PARKED | typeof LATER;
 export const RUN = 6;
 /** The command may run only if `Placement.confirm` agrees under its latches. */
 export const CONFIRM = 7;
-/** The command belongs to another node. `Placement.error` contains the reply. */
-export const REDIRECT = 8;
 /** The command has waited, and must be dispatched again as if it had just arrived. */
 export const RETRY = 9;
 
+/** The command belongs to another node. The value is the error reply, such as MOVED. */
+export type Redirect = string;
+
 /** A placement's decision whether this node may run a command. */
-export type AdmissionResult = typeof RUN | typeof BUSY | typeof CONFIRM | typeof REDIRECT;
+export type AdmissionResult = typeof RUN | typeof BUSY | typeof CONFIRM | Redirect;

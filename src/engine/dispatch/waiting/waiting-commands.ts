@@ -17,7 +17,16 @@ import { exceptionError } from '../../api/errors.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
 import type { Placement } from '../../api/session/placement.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
-import { BUSY, CONFIRM, DONE, type ExecutionResult, GATE, REDIRECT, RETRY, RUN } from '../../api/session/verdict.ts';
+import {
+  BUSY,
+  CONFIRM,
+  DONE,
+  type ExecutionResult,
+  GATE,
+  RETRY,
+  type Redirect,
+  RUN,
+} from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -270,9 +279,9 @@ export class WaitingCommands {
     if (ASSERTS_LATCHES) executor.latching.assertions.holdsNone('after an attempt of a waiting command');
     reply.resp = resp;
     reply.max = max;
-    if (outcome === REDIRECT) {
+    if (typeof outcome === 'string') {
       this.abandon(item);
-      replies.redirect(item.session!, item.command, placement!.error, start);
+      replies.redirect(item.session!, item.command, outcome, start);
       replies.complete(item.session!, start);
       return true;
     }
@@ -331,10 +340,10 @@ export class WaitingCommands {
     item: WaitingCommand,
     bits: number,
     placement: Placement,
-  ): ExecutionResult | typeof REDIRECT | typeof RETRY {
+  ): ExecutionResult | Redirect | typeof RETRY {
     const { session, command, args } = item;
     const verdict = placement.resume(session!, command, args, bits);
-    if (verdict === REDIRECT || verdict === RETRY) return verdict;
+    if (typeof verdict === 'string' || verdict === RETRY) return verdict;
     if (verdict !== CONFIRM) return this.run(item, bits, verdict === BUSY);
     let confirmed = RUN as ReturnType<Placement['confirm']>;
     const confirm = (): boolean => {

@@ -3,7 +3,7 @@
  * must not retry a script that has partly run.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
-import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
+import { CONFIRM, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Args } from '../../../resp/args.ts';
 import { NO_SLOT } from './request-keys.ts';
@@ -42,7 +42,7 @@ export class ScriptSlots {
   refuse(session: Session, command: CommandInfo, args: Args, nowMs: number): string | null {
     const { gate } = this;
     const verdict = gate.admit(session, command, args);
-    if (verdict === REDIRECT) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;
+    if (typeof verdict === 'string') return WHILE_DOWN.get(verdict) ?? NOT_LOCAL;
     const isHere =
       verdict === CONFIRM
         ? this.latch(gate.keys.shard) && gate.admitKeys(session, command, args, nowMs) === RUN

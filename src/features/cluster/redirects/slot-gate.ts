@@ -5,7 +5,7 @@
  * the request waits until its slot is released, or until its keys have been migrated.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
-import { type AdmissionResult, BUSY, CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
+import { type AdmissionResult, BUSY, CONFIRM, type Redirect, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
@@ -35,15 +35,11 @@ function runsScripts({ multi }: Session, command: CommandInfo): boolean {
   return command.runsTransaction ? multi!.commands.some(({ isScript }) => isScript) : command.isScript;
 }
 
-/**
- * One instance per worker. After the verdict REDIRECT, `error` contains the error reply until the next request is
- * checked.
- */
+/** Checks requests against one worker's view of the slot table. */
 export class SlotGate {
   readonly view: SlotView;
   /** The keys of the request last passed to `admit`. */
   readonly keys: RequestKeys;
-  error = '';
   private readonly executor: Executor;
   private readonly free: Uint8Array;
   /** The generation of the state word when the view was last synchronized. */
@@ -100,15 +96,15 @@ export class SlotGate {
     keys.locate(session, command, args);
     const { slot } = keys;
     if (slot === NO_SLOT) return this.admitKeyless(session, command);
-    if (this.view.owners.ownerOf(slot) === null) return this.refuse(SLOT_ERROR.notServed);
-    if (keys.crossesSlots) return this.refuse(SLOT_ERROR.crossSlot);
+    if (this.view.owners.ownerOf(slot) === null) return SLOT_ERROR.notServed;
+    if (keys.crossesSlots) return SLOT_ERROR.crossSlot;
     if (namesChannels(command)) return this.admitChannels(session, slot);
     const verdict =
       this.free[slot] === FREE_ALL ? RUN : this.admitSlot(session, command, slot, flagsOf(session, command, args));
     const { readView } = session;
-    if (verdict === REDIRECT || !(readView instanceof ClientSnapshot) || readView.slots!.hasAllKeys(slot))
+    if (typeof verdict === 'string' || !(readView instanceof ClientSnapshot) || readView.slots!.hasAllKeys(slot))
       return verdict;
-    return this.refuse(SLOT_ERROR.notInSnapshot);
+    return SLOT_ERROR.notInSnapshot;
   }
 
   /**
@@ -126,7 +122,7 @@ export class SlotGate {
   private admitChannels(session: Session, slot: number): AdmissionResult {
     const { owners } = this.view;
     if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
-      return this.refuse(SLOT_ERROR.down);
+      return SLOT_ERROR.down;
     const isAsked = owners.imports.has(slot) && isAsking(session);
     return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUN : this.refuseMoved(session, slot);
   }
@@ -135,8 +131,8 @@ export class SlotGate {
     const { owners, held } = this.view;
     const writes = (flags & FLAG.write) !== 0;
     if (!owners.layout.isUp) {
-      if (!session.server.settings.flag('cluster-allow-reads-when-down')) return this.refuse(SLOT_ERROR.down);
-      if (writes) return this.refuse(SLOT_ERROR.onlyReads);
+      if (!session.server.settings.flag('cluster-allow-reads-when-down')) return SLOT_ERROR.down;
+      if (writes) return SLOT_ERROR.onlyReads;
     }
     if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return BUSY;
     const isMigrating = owners.targets.has(slot);
@@ -163,7 +159,7 @@ export class SlotGate {
     ctx.heldCount = 1;
     const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
     latch.release();
-    return verdict === REDIRECT ? REDIRECT : CONFIRM;
+    return typeof verdict === 'string' ? verdict : CONFIRM;
   }
 
   /**
@@ -183,19 +179,13 @@ export class SlotGate {
     // Wait for MIGRATE: a key may expire or be evicted while its copy is in flight. After an ASK, the client could
     // reach the target before the copy, which would then overwrite the client's write.
     if (hasLocked) return BUSY;
-    this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
     // Delay the reply until the key's deletion is durable. If a crash restored the key here, it would hide the client's
     // write on the target.
     this.executor.batch.touch(shard);
-    return REDIRECT;
+    return target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
   }
 
-  private refuseMoved(session: Session, slot: number): typeof REDIRECT {
-    return this.refuse(redirection('MOVED', slot, this.view.owners.ownerOf(slot)!, session));
-  }
-
-  private refuse(error: string): typeof REDIRECT {
-    this.error = error;
-    return REDIRECT;
+  private refuseMoved(session: Session, slot: number): Redirect {
+    return redirection('MOVED', slot, this.view.owners.ownerOf(slot)!, session);
   }
 }

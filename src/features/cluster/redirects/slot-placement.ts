@@ -2,7 +2,7 @@
 
 import { type LocalSlots, Placement } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { type AdmissionResult, type CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
+import { type AdmissionResult, type CONFIRM, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
@@ -35,7 +35,7 @@ export class SlotPlacement extends Placement {
   }
 
   arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): AdmissionResult {
-    return this.withError(this.gate.arrive(session, command, args, bits));
+    return this.gate.arrive(session, command, args, bits);
   }
 
   override repeat(session: Session): void {
@@ -45,7 +45,7 @@ export class SlotPlacement extends Placement {
 
   resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult {
     this.gate.follow(bits);
-    return this.withError(this.gate.admit(session, command, args));
+    return this.gate.admit(session, command, args);
   }
 
   override confirm(session: Session, command: CommandInfo, args: Args): Exclude<AdmissionResult, typeof CONFIRM> {
@@ -54,12 +54,7 @@ export class SlotPlacement extends Placement {
     gate.keys.locate(session, command, args);
     // If that latch is not held, the request accesses no key: it names only channels, or it fails.
     if (!executor.ctx.holds(gate.keys.shard)) return RUN;
-    return this.withError(gate.admitKeys(session, command, args, executor.enterShards()));
-  }
-
-  private withError<Result extends AdmissionResult>(verdict: Result): Result {
-    if (verdict === REDIRECT) this.error = this.gate.error;
-    return verdict;
+    return gate.admitKeys(session, command, args, executor.enterShards());
   }
 
   beginBatch(session: Session, bits: number): boolean {
