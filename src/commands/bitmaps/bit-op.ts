@@ -75,7 +75,7 @@ function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
  * not support the operation.
  */
 function needsResultRecord(ctx: CommandContext, operation: BitOperation): boolean {
-  return ctx.heldCount > 1 || ctx.rules?.hasNone === true || operation > BIT_OPERATION.not;
+  return ctx.isCrossShard || ctx.rules?.hasNone === true || operation > BIT_OPERATION.not;
 }
 
 export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

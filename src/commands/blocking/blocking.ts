@@ -58,7 +58,7 @@ function replyError(reply: ReplyWriter, text: string): number {
  */
 export function findForBlockedClient(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter) return typedWrite(ctx, arg, type, reply);
-  ctx.entry = ctx.holds(ctx.shardOfArg[arg]) ? ctx.findWrite(arg) : 0;
+  ctx.entry = ctx.commandShards.has(ctx.shardOfArg[arg]) ? ctx.findWrite(arg) : 0;
   if (ctx.entry !== 0 && ctx.ks.typeOf(ctx.entry) !== type) ctx.entry = 0;
   return true;
 }

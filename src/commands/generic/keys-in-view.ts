@@ -43,7 +43,7 @@ export function scanInView(ctx: CommandContext, args: Args, reply: ReplyWriter):
   let bucket = shard === first ? request.cursor % SHARD_STEP : 0;
   let budget = request.count;
   const names: string[] = [];
-  while (budget > 0 && shard < ctx.shards && ctx.holds(shard)) {
+  while (budget > 0 && shard < ctx.shards && ctx.commandShards.has(shard)) {
     const table = ctx.readView!.table(shard, ctx.db);
     while (budget > 0 && bucket < table.walk.buckets) budget -= scanBucket(ctx, table, bucket++, names);
     if (bucket < table.walk.buckets) break;

@@ -80,7 +80,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   let shardCursor = shard === first ? request.cursor % SHARD_STEP : 0;
   let sampled = 0;
   let buckets = request.count * BUCKETS_PER_KEY;
-  while (shard < ctx.shards && ctx.holds(shard)) {
+  while (shard < ctx.shards && ctx.commandShards.has(shard)) {
     const ks = ctx.spaceOf(shard);
     bucket.length = 0;
     shardCursor = ks.scan(ctx.db, shardCursor, collect);

@@ -14,8 +14,8 @@ let removedArgs = new Uint8Array(64);
 
 /** Journals one DEL per shard, containing only the keys deleted from that shard (rule "closed records"). */
 function effectRemovals(ctx: CommandContext, args: Args): void {
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const shard = ctx.held[i];
+  for (let i = 0; i < ctx.commandShards.count; i++) {
+    const shard = ctx.commandShards.ids[i];
     let keys = 0;
     for (let arg = 1; arg < args.count; arg++) if (removedArgs[arg] === 1 && ctx.shardOfArg[arg] === shard) keys++;
     if (keys === 0) continue;
@@ -40,7 +40,7 @@ export function del(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
     ctx.signalModified(i, GENERIC_EVENT.del);
     removed++;
   }
-  if (removed > 0 && ctx.heldCount > 1) effectRemovals(ctx, args);
+  if (removed > 0 && ctx.isCrossShard) effectRemovals(ctx, args);
   reply.integer(removed);
 }
 

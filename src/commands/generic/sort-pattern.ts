@@ -79,7 +79,7 @@ export class SortPattern {
     // must not read.
     if (isSessionKey(this.key, 0, length)) return 0;
     const shard = ctx.shardOfKey(this.key, 0, length);
-    if (!ctx.holds(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);
+    if (!ctx.commandShards.has(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);
     const ks = (ctx.ks = ctx.spaceOf(shard));
     const hash = ks.hasher.hash(this.key, 0, length);
     if (ctx.readView !== null) return ctx.readView.find(ctx, shard, ctx.db, hash, this.key.subarray(0, length));

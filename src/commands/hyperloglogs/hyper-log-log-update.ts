@@ -209,6 +209,6 @@ export function pfmerge(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const expiry = old === 0 ? NO_EXPIRY : ks.expiryOf(old);
   storeScratch(ctx, 1, old);
   ctx.signalModified(1, STRING_EVENT.pfadd);
-  if (ctx.heldCount > 1) effectBytes(ctx, 1, scratch.buf, scratch.length, expiry);
+  if (ctx.isCrossShard) effectBytes(ctx, 1, scratch.buf, scratch.length, expiry);
   reply.ok();
 }

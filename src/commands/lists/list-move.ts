@@ -43,7 +43,7 @@ export function moveElement(
     reply.error(ERR.OOM);
     return false;
   }
-  const isOwnRecord = ks === sourceSpace && ctx.heldCount === 1;
+  const isOwnRecord = ks === sourceSpace && !ctx.isCrossShard;
   if (!isOwnRecord && !reserveRecord(ctx, ks, 1, bytes, reply)) return false;
   reply.bulk(movedElement, 0, bytes);
   if (same) {

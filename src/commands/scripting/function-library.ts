@@ -35,7 +35,7 @@ function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void 
 
 /** Returns true if a shard other than shard 0 is replaying this record. Shard 0 has the same record and applies it. */
 function isDuplicateRecord(ctx: CommandContext): boolean {
-  return ctx.replaysRecords && ctx.held[0] !== 0;
+  return ctx.replaysRecords && ctx.commandShards.ids[0] !== 0;
 }
 
 /**

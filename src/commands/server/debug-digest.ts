@@ -37,10 +37,10 @@ function addValue(digest: Buffer, ks: Keyspace, h: number): void {
 export function debugDigest(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count !== 2) return reply.error(wrongFormError(args, 'DEBUG'));
   const total = Buffer.alloc(DIGEST_BYTES);
-  const databases = ctx.spaceOf(ctx.held[0]).databases;
+  const databases = ctx.spaceOf(ctx.commandShards.ids[0]).databases;
   for (let db = 0; db < databases; db++) {
     let keys = 0;
-    for (let i = 0; i < ctx.heldCount; i++) keys += ctx.spaceOf(ctx.held[i]).count(db);
+    for (const shard of ctx.commandShards) keys += ctx.spaceOf(shard).count(db);
     if (keys === 0) continue;
     mixInto(total, bigEndian(db));
     forEachEntry(ctx.spaces, db, (ks, h) => {

@@ -117,8 +117,8 @@ export function debugObject(ctx: CommandContext, args: Args, reply: ReplyWriter)
  * violated invariant.
  */
 export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+  for (const shard of ctx.commandShards) {
+    const ks = ctx.spaceOf(shard);
     for (let db = 0; db < ks.rootCount; db++) {
       if (ks.root(db) === 0) continue;
       ks.table.check(ks.root(db));

@@ -49,8 +49,8 @@ function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
 function freeSome(ctx: CommandContext, args: Args): void {
   if (ctx.isBatch || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
   let steps = FREE_STEPS;
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+  for (const shard of ctx.commandShards) {
+    const ks = ctx.spaceOf(shard);
     while (steps > 0 && ks.hasDropped && ks.freeDropped(BLOCKS_PER_STEP)) steps--;
   }
 }
@@ -58,7 +58,7 @@ function freeSome(ctx: CommandContext, args: Args): void {
 export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHDB');
-  for (let i = 0; i < ctx.heldCount; i++) flushDatabase(ctx, ctx.spaceOf(ctx.held[i]), ctx.db);
+  for (const shard of ctx.commandShards) flushDatabase(ctx, ctx.spaceOf(shard), ctx.db);
   ctx.dirty++;
   freeSome(ctx, args);
   reply.ok();
@@ -67,8 +67,8 @@ export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHALL');
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+  for (const shard of ctx.commandShards) {
+    const ks = ctx.spaceOf(shard);
     for (let db = 0; db < ks.databases; db++) flushDatabase(ctx, ks, db);
   }
   ctx.dirty++;
@@ -84,16 +84,16 @@ export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (Number.isNaN(a)) return;
   const b = int32Argument(args, 2, reply, 'ERR invalid second DB index');
   if (Number.isNaN(b)) return;
-  const databases = ctx.spaceOf(ctx.held[0]).databases;
+  const databases = ctx.spaceOf(ctx.commandShards.ids[0]).databases;
   if (a < 0 || a >= databases || b < 0 || b >= databases) return reply.error(ERR.DB_INDEX);
-  for (let i = 0; i < ctx.heldCount; i++)
-    if (!ctx.records.hasCapacityForSwap(ctx, ctx.spaceOf(ctx.held[i]), a, b)) return reply.error(ERR.JOURNAL_FULL);
+  for (const shard of ctx.commandShards)
+    if (!ctx.records.hasCapacityForSwap(ctx, ctx.spaceOf(shard), a, b)) return reply.error(ERR.JOURNAL_FULL);
   const effect = ctx.effectInAll(ctx.db, 3);
   effect.argText('SWAPDB');
   effect.argNumber(a);
   effect.argNumber(b);
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+  for (const shard of ctx.commandShards) {
+    const ks = ctx.spaceOf(shard);
     ctx.signalSwap(ks, a, b);
     ks.swap(a, b);
     ctx.records.swapped(ctx, ks, a, b);

@@ -110,7 +110,7 @@ export function storeMembers(
   const { ks } = ctx;
   const { sets } = ks.values;
   const { count, bytes, starts, lengths } = collector;
-  const recordsValue = ctx.heldCount > 1;
+  const recordsValue = ctx.isCrossShard;
   if (count === 0) return storeEmptyResult(ctx, arg, old, recordsValue, reply);
   const needed = sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES;
   const largest = Math.max(collector.longestBytes() * 2, PAGE_BLOCK_BYTES, count * 16);

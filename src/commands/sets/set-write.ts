@@ -79,7 +79,7 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   finishRemoval(ctx, 1, source, from.values.sets, SET_EVENT.srem, 1);
   const isNew = addTo(ctx, target, args);
   if (isNew) ctx.signalModified(2, SET_EVENT.sadd, 1);
-  if (ctx.heldCount > 1) journalMove(ctx, args, isNew);
+  if (ctx.isCrossShard) journalMove(ctx, args, isNew);
   reply.integer(1);
 }
 

@@ -70,7 +70,7 @@ export function storeCollected(
   const { ks } = ctx;
   const sets = ks.values.sortedSets;
   const { count } = collector;
-  const recordsValue = mayDiffer || ctx.heldCount > 1;
+  const recordsValue = mayDiffer || ctx.isCrossShard;
   if (count === 0) return storeEmptyResult(ctx, arg, old, recordsValue, reply);
   const longest = collector.longestBytes();
   const largest = Math.max(longest, 1 << 17) + FEW_BYTES;

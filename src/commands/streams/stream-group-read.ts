@@ -97,7 +97,7 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
  * Returns true if the command is being re-executed for a blocked client and the latch for key number `i` is not held.
  */
 function isShardNotHeld(ctx: CommandContext, i: number): boolean {
-  return ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[request.firstKey + i]);
+  return ctx.servesWaiter && !ctx.commandShards.has(ctx.shardOfArg[request.firstKey + i]);
 }
 
 /** Returns true if a blocked client would get new entries, or an error. */

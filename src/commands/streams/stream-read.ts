@@ -50,7 +50,7 @@ export function isReadReady(ctx: CommandContext, args: Args): boolean {
   if (request.parse(args, false) !== null) return false;
   for (let i = 0; i < request.keys; i++) {
     const key = request.firstKey + i;
-    if (!ctx.holds(ctx.shardOfArg[key])) continue;
+    if (!ctx.commandShards.has(ctx.shardOfArg[key])) continue;
     const h = ctx.findWrite(key);
     if (h === 0 || ctx.ks.typeOf(h) !== TYPE_STREAM) continue;
     const id = key + request.keys;
@@ -89,7 +89,7 @@ function serveRead(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean
   let served = 0;
   for (let i = 0; i < request.keys && !(served > 0 && reply.isTruncated); i++) {
     const key = request.firstKey + i;
-    if (ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[key])) continue;
+    if (ctx.servesWaiter && !ctx.commandShards.has(ctx.shardOfArg[key])) continue;
     const h = ctx.findPeek(key);
     if (h === 0 || (ctx.servesWaiter && ctx.ks.typeOf(h) !== TYPE_STREAM)) continue;
     const streams = streamsOf(ctx);

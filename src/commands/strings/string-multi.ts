@@ -66,7 +66,8 @@ function setPairs(ctx: CommandContext, args: Args): void {
     ctx.signalModified(i, STRING_EVENT.set);
   }
   // Across shards, journal one MSET per shard. Within a single shard, the command itself is journaled.
-  if (ctx.heldCount > 1) for (let i = 0; i < ctx.heldCount; i++) effectOfShard(ctx, args, ctx.held[i]);
+  if (ctx.isCrossShard)
+    for (let i = 0; i < ctx.commandShards.count; i++) effectOfShard(ctx, args, ctx.commandShards.ids[i]);
 }
 
 /** Journals an MSET that contains only the pairs whose keys are in `shard`. */

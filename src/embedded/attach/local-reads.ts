@@ -162,24 +162,25 @@ export class LocalReads {
   }
 
   private areLatchesFree(): boolean {
-    const { held, heldCount, headerWords } = this.ctx;
-    for (let i = 0; i < heldCount; i++) if (!isLatchFree(headerWords[held[i]], SHARD.latch)) return false;
+    const { headerWords } = this.ctx;
+    const { ids, count } = this.ctx.commandShards;
+    for (let i = 0; i < count; i++) if (!isLatchFree(headerWords[ids[i]], SHARD.latch)) return false;
     return true;
   }
 
   private read(command: Command, args: Args, db: number, clockMs: number): boolean {
     const { ctx, reply } = this;
-    const { held, heldCount } = ctx;
+    const { ids, count } = ctx.commandShards;
     if (!stateAllowsAttachedRead(ctx.process![PROCESS.state])) return false;
     let nowMs = clockMs;
     let isJournalled = false;
-    for (let i = 0; i < heldCount; i++) {
-      ctx.spaces[held[i]].arena.pool.follow();
+    for (let i = 0; i < count; i++) {
+      ctx.spaces[ids[i]].arena.pool.follow();
       // Blocked clients must be served before any reader sees the element that is meant for them
       // (rule "serve before release").
-      if ((ctx.headerWords[held[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
-      nowMs = Math.max(nowMs, ctx.headerTimes[held[i]][SHARD_F64.newestMs]);
-      isJournalled ||= this.journals[held[i]].enabled;
+      if ((ctx.headerWords[ids[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
+      nowMs = Math.max(nowMs, ctx.headerTimes[ids[i]][SHARD_F64.newestMs]);
+      isJournalled ||= this.journals[ids[i]].enabled;
     }
     // The clock is behind the shard's time because it was set back, so fall back to the server (rule "time per shard").
     if (nowMs > clockMs + TOLERANCE_MS) return false;
@@ -202,8 +203,8 @@ export class LocalReads {
     const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
     for (let i = 0; i < keys; i++) if (!this.isKeyDurable(args, router.keyArgs[i])) return false;
     if (keys > 0) return true;
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const journal = journals[ctx.held[i]];
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const journal = journals[ctx.commandShards.ids[i]];
       const needsSync = journal.policy === POLICY.always || ctx.rules?.hasAlways === true;
       if (!hasReached(journal, journal.latchedHead(), needsSync)) return false;
     }

@@ -55,12 +55,11 @@ export class GetFastPath {
     const bits = this.facts.stateBits();
     if (!this.admits(session, args, bits)) return undefined;
     const shard = executor.router.route(command, args, session.db);
-    const latch = executor.latching.latches[shard];
-    if (!latch.tryAcquire()) return undefined;
+    if (!executor.latched.tryAcquire(shard)) return undefined;
     ctx.begin(args, worker.reply, session.db, executor.enterShards(), false);
     const mayRead = ctx.listening === 0 && !executor.isAhead && executor.isStateUnchanged(bits) && this.isStored(shard);
     const text = mayRead ? this.readString(ctx.spaces[shard], args) : undefined;
-    latch.release();
+    executor.latched.release();
     if (text === undefined) return undefined;
     worker.counters[text === null ? MISSES : HITS]++;
     this.dispatcher.calls.countUnobservedCall(session, command);

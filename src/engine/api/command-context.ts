@@ -6,7 +6,7 @@
  *                 ▲                            │
  *                 └─── beginNextOfBatch ◄──────┘   EXEC and scripts: the next command of the same operation
  *
- * Invariant 1: while a handler runs, this thread holds the latches of all shards in `held`.
+ * Invariant 1: while a handler runs, this thread holds the latches of all shards in `commandShards`.
  * Invariant 2: the records of an operation become visible together, after all of them are written
  *              (rule "closed records").
  */
@@ -18,6 +18,7 @@ import { type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspace/key-event
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
+import { ShardList } from '../../storage/shard/shard-list.ts';
 import { NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
@@ -93,7 +94,7 @@ export interface ChangeListeners {
 
 /**
  * Provides a data handler with key lookups, the current time and effect recording. It is valid only during an
- * operation, while the latches of the shards in `held` are held.
+ * operation, while the latches of the shards in `commandShards` are held.
  */
 export class CommandContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
@@ -108,6 +109,8 @@ export class CommandContext implements RecordingOperation {
   /** This thread's counters. */
   readonly counters: Float64Array;
   private readonly random: () => number;
+  private readonly ownArgs: Args;
+  private readonly ownReply: ReplyWriter;
 
   /**
    * The operation's time in Unix ms. It is constant during the operation, and never earlier than the time of its shards
@@ -232,9 +235,8 @@ export class CommandContext implements RecordingOperation {
   /** The hash and the shard of each key, by argument index. The router fills both before the command runs. */
   hashes = new Int32Array(64);
   shardOfArg = new Int32Array(64);
-  /** The shards whose latches the operation holds, in ascending order. The first `heldCount` elements are valid. */
-  readonly held: Int32Array;
-  heldCount = 0;
+  /** The shards that the running command uses. The router selects them, and they are latched while the command runs. */
+  readonly commandShards: ShardList;
 
   /** True if the running command has emitted explicit effects, in which case the command itself is not recorded. */
   hasExplicitEffects = false;
@@ -245,17 +247,22 @@ export class CommandContext implements RecordingOperation {
     this.settings = deps.settings;
     this.records = new Records(deps.sinks ?? [], deps.stream);
     this.counters = deps.counters;
-    this.args = deps.args;
-    this.reply = deps.reply;
+    this.args = this.ownArgs = deps.args;
+    this.reply = this.ownReply = deps.reply;
     this.random = deps.random32;
     this.modified = deps.modified ?? new ModifiedKeys();
     this.keyChanges = deps.keyChanges ?? new KeyChanges(deps.spaces.length);
     this.ks = deps.spaces[0];
-    this.held = new Int32Array(deps.spaces.length);
+    this.commandShards = new ShardList(deps.spaces.length);
   }
 
   get shards(): number {
     return this.spaces.length;
+  }
+
+  /** True if the running command uses several shards. */
+  get isCrossShard(): boolean {
+    return this.commandShards.count > 1;
   }
 
   /**
@@ -322,7 +329,7 @@ export class CommandContext implements RecordingOperation {
 
   // ---- an operation and its commands
 
-  /** Starts an operation. The caller must have filled `held`, `hashes` and `shardOfArg`, and must hold the latches. */
+  /** Starts an operation. The caller must have filled `commandShards`, `hashes` and `shardOfArg`, and must hold the latches. */
   begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
     this.args = args;
     this.reply = reply;
@@ -335,6 +342,15 @@ export class CommandContext implements RecordingOperation {
     this.listening = this.listeners === null ? 0 : this.interest();
     this.changes = this.keyChanges.isOn ? this.keyChanges : null;
     this.refreshRules();
+  }
+
+  /**
+   * Starts an operation that runs no command, such as expiry, on the latched `commandShards`. `writes` is true if the
+   * operation has waited for the journal like a write command.
+   */
+  beginBackground(db: number, nowMs: number, writes: boolean): void {
+    this.begin(this.ownArgs, this.ownReply, db, nowMs, true);
+    this.writes = writes;
   }
 
   /** Starts the next operation within the same latch acquisition, reusing the rest of the state that `begin` set up. */
@@ -429,11 +445,11 @@ export class CommandContext implements RecordingOperation {
    * under the same latches (rule "watches live in the shard").
    */
   private interest(): number {
-    const { headerWords, held } = this;
+    const { ids, count } = this.commandShards;
     let bits = this.process === null ? 0 : this.process[PROCESS.notify];
     this.records.follow((bits & NOTIFY.stream) !== 0);
     bits &= ~NOTIFY.stream;
-    for (let i = 0; i < this.heldCount; i++) bits |= headerWords[held[i]][SHARD.interest];
+    for (let i = 0; i < count; i++) bits |= this.headerWords[ids[i]][SHARD.interest];
     return bits;
   }
 
@@ -491,11 +507,6 @@ export class CommandContext implements RecordingOperation {
   /** Returns true if this node may initiate changes, such as expiry, in the latched shard `shard`. */
   leads(shard: number): boolean {
     return this.placement === null || this.placement.leads(shard);
-  }
-
-  holds(shard: number): boolean {
-    for (let i = 0; i < this.heldCount; i++) if (this.held[i] === shard) return true;
-    return false;
   }
 
   // ---- finding keys

@@ -19,7 +19,6 @@ export function isReported(ctx: CommandContext, shard: number, hasHashTag: boole
 /** Returns the keyspaces of the held shards that the command reports. */
 export function reportedSpaces(ctx: CommandContext, hasHashTag = false): Keyspace[] {
   const spaces: Keyspace[] = [];
-  for (let i = 0; i < ctx.heldCount; i++)
-    if (isReported(ctx, ctx.held[i], hasHashTag)) spaces.push(ctx.spaceOf(ctx.held[i]));
+  for (const shard of ctx.commandShards) if (isReported(ctx, shard, hasHashTag)) spaces.push(ctx.spaceOf(shard));
   return spaces;
 }

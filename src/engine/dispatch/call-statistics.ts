@@ -10,7 +10,6 @@
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import type { ServerContext, Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { isSecretArgument } from '../api/spec/secret-arguments.ts';
@@ -269,17 +268,15 @@ export class BatchedCalls {
   private readonly timing: CommandTiming;
   private readonly commandStats: CommandStats;
   private readonly countdown: Int32Array;
-  private readonly held: Int32Array;
   private readonly timed: TimedCall[] = [];
   private timedCount = 0;
   /** The index of the command after the last timed command. It can reuse the last clock reading as its start time. */
   private indexAfterTimed = -1;
 
-  constructor(timing: CommandTiming, commandStats: CommandStats, ctx: CommandContext) {
+  constructor(timing: CommandTiming, commandStats: CommandStats) {
     this.timing = timing;
     this.commandStats = commandStats;
     this.countdown = timing.countdown;
-    this.held = ctx.held;
   }
 
   /**
@@ -316,14 +313,10 @@ export class BatchedCalls {
   /** Records the timed calls of the batch. Their arguments must still be valid. */
   flush(session: Session): void {
     if (this.timedCount === 0) return;
-    const lastShard = this.held[0];
     for (let i = 0; i < this.timedCount; i++) {
       const { command, args, ms, isExact, replyBytes } = this.timed[i];
-      // CommandTiming attributes the duration to the shard in `held`.
-      this.held[0] = args.keyShard;
-      this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT);
+      this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT, args.keyShard);
     }
-    this.held[0] = lastShard;
     this.timedCount = this.timedMs = 0;
     this.indexAfterTimed = -1;
   }

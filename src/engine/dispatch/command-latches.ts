@@ -1,5 +1,5 @@
 /**
- * Acquires the latches of a command's shards (`ctx.held`) in ascending order, all or none (rule "latch protocol",
+ * Acquires the latches of an operation's shards in ascending order, all or none (rule "latch protocol",
  * rule "wait without latches").
  */
 
@@ -7,10 +7,11 @@ import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
+import type { LatchSet } from '../../storage/shard/latch-set.ts';
+import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { BatchWidth } from './batch-width.ts';
-import { LatchAssertions } from './latch-assertions.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
@@ -20,78 +21,73 @@ export const NO_LATCH_WAIT = -1;
 
 export interface CommandLatchDeps {
   ctx: CommandContext;
-  /** The latch of each shard. */
-  latches: readonly Latch[];
+  latched: LatchSet;
   latchPriority: LatchPriority;
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
-  /** Terminates the process; never returns. */
-  fail: (error: unknown) => never;
 }
 
-/**
- * Acquires and releases the latches of the shards listed in `ctx.held`. The list is read on each call, so it must not
- * change between acquisition and release.
- */
+/** Acquires the `wanted` latches for an operation that holds none, and keeps the statistics of the waits. */
 export class CommandLatches {
+  readonly latched: LatchSet;
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
   readonly batchWidth: BatchWidth;
-  readonly assertions: LatchAssertions;
   /**
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
    */
   keepsPriority = false;
   private readonly ctx: CommandContext;
   private readonly doorbell: Doorbell;
-  private readonly wanted: Latch[];
+  private readonly queued: Latch[];
   private readonly uptimeMs: () => number;
   /** True if the last attempt found a latch busy, and neither `beginWait` nor `endWait` has been called since. */
   private wasBusy = false;
 
   constructor(deps: CommandLatchDeps) {
     this.ctx = deps.ctx;
-    this.latches = deps.latches;
+    this.latched = deps.latched;
+    this.latches = deps.latched.latches;
     this.latchPriority = deps.latchPriority;
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
-    this.assertions = new LatchAssertions(deps.latches, deps.fail);
-    this.batchWidth = new BatchWidth(deps.latches.length);
-    this.wanted = deps.latches.slice();
+    this.batchWidth = new BatchWidth(this.latches.length);
+    this.queued = this.latches.slice();
   }
 
   /**
    * Acquires the latches exclusively, or in shared mode if `shares` is true. Spins briefly on each busy latch. Returns
    * false, holding no latch, if a latch stayed busy.
    */
-  acquire(shares = false): boolean {
-    const { ctx, latches } = this;
-    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const latch = latches[ctx.held[i]];
-      if ((shares ? latch.tryShare() : latch.tryAcquire(false)) || this.spin(latch, shares)) continue;
-      while (--i >= 0) latches[ctx.held[i]].release();
-      return false;
+  acquire(wanted: ReadonlyShardList, shares = false): boolean {
+    const { latched, latches } = this;
+    const { ids, count } = wanted;
+    if (ASSERTS_LATCHES) latched.assertMayAcquire(wanted);
+    for (let i = 0; i < count; i++) {
+      const latch = latches[ids[i]];
+      if (!(shares ? latch.tryShare() : latch.tryAcquire(false)) && !this.spin(latch, shares)) return this.giveUp();
+      latched.add(ids[i]);
     }
-    this.countAcquisition();
-    return true;
+    return this.countAcquisition();
   }
 
   /**
    * Acquires the latches in shared mode for a command that has already waited. Unlike `acquire`, it does not spin and
    * does not count another wait. Returns false, holding no latch, if a latch is busy.
    */
-  shareIfFree(): boolean {
-    const { ctx, latches } = this;
-    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
-    for (let i = 0; i < ctx.heldCount; i++) {
-      if (latches[ctx.held[i]].tryShare()) continue;
-      while (--i >= 0) latches[ctx.held[i]].release();
-      return false;
+  shareIfFree(wanted: ReadonlyShardList): boolean {
+    if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
+    for (let i = 0; i < wanted.count; i++) {
+      if (!this.latches[wanted.ids[i]].tryShare()) return this.giveUp();
+      this.latched.add(wanted.ids[i]);
     }
-    this.countAcquisition();
-    return true;
+    return this.countAcquisition();
+  }
+
+  private giveUp(): false {
+    this.latched.release();
+    return false;
   }
 
   private spin(latch: Latch, shares: boolean): boolean {
@@ -112,25 +108,37 @@ export class CommandLatches {
    * when that latch is released. With `priority`, the command requests latch priority and keeps it until it has
    * acquired its latches (rule "wait without latches").
    */
-  acquireWaiting(priority: boolean): boolean {
-    const { ctx, wanted } = this;
-    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
-    for (let i = 0; i < ctx.heldCount; i++) wanted[i] = this.latches[ctx.held[i]];
+  acquireWaiting(wanted: ReadonlyShardList, priority: boolean): boolean {
+    const { queued } = this;
+    const { ids, count } = wanted;
+    if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
+    for (let i = 0; i < count; i++) queued[i] = this.latches[ids[i]];
     if (priority && this.latchPriority.request()) {
-      this.latchPriority.want(wanted, ctx.heldCount);
-      ctx.counters[COUNTER.latchTurns]++;
+      this.latchPriority.want(queued, count);
+      this.ctx.counters[COUNTER.latchTurns]++;
     }
-    this.wasBusy = !enqueueAll(wanted, ctx.heldCount, this.doorbell);
+    this.wasBusy = !enqueueAll(queued, count, this.doorbell);
     if (this.wasBusy) return false;
+    for (let i = 0; i < count; i++) this.latched.add(ids[i]);
     if (priority) this.leavePriority();
-    this.countAcquisition();
+    return this.countAcquisition();
+  }
+
+  /**
+   * Latches one shard for background work, and makes it the shard of the context. Returns false if the latch stays busy
+   * for `spinMicros`. It is not counted as a command's acquisition.
+   */
+  tryShard(shard: number, spinMicros = 0): boolean {
+    if (!this.latched.tryAcquire(shard, spinMicros)) return false;
+    this.ctx.commandShards.setOne(shard);
     return true;
   }
 
-  private countAcquisition(): void {
+  private countAcquisition(): true {
     this.wasBusy = false;
     // A script without keys and a transaction without data commands take no latch.
-    if (this.ctx.heldCount > 0) this.ctx.counters[LATCH_HOLDS]++;
+    if (this.latched.shards.count > 0) this.ctx.counters[LATCH_HOLDS]++;
+    return true;
   }
 
   /**
@@ -155,10 +163,5 @@ export class CommandLatches {
   /** Releases latch priority if this thread has it, so that the next thread can get it. */
   leavePriority(): void {
     if (this.latchPriority.mine()) this.latchPriority.end();
-  }
-
-  release(): void {
-    const { ctx, latches } = this;
-    for (let i = 0; i < ctx.heldCount; i++) latches[ctx.held[i]].release();
   }
 }

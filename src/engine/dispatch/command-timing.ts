@@ -26,7 +26,7 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
-import type { CommandContext } from '../api/command-context.ts';
+import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
 import { requestBytes, SAMPLE_EVERY } from '../api/session/hot-keys.ts';
 import { loggedFrom, type SizeLogs } from '../api/session/size-logs.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
@@ -97,8 +97,8 @@ export class CommandTiming {
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
   private readonly uptimeMs: () => number;
-  /** `held` lists the shards of the most recent command, to which its duration is attributed. */
-  private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
+  /** The shards of the most recent command, to which its duration is attributed. */
+  private readonly commandShards: ReadonlyShardList;
   /** A single Int32: the id of the running timed command plus one, or 0 if there is none. */
   private readonly running: Int32Array;
   private readonly samples: LoadSamples;
@@ -126,11 +126,11 @@ export class CommandTiming {
     commands: readonly CommandInfo[],
     deps: TimingDeps,
     uptimeMs: () => number,
-    ctx: Pick<CommandContext, 'held' | 'heldCount'>,
+    commandShards: ReadonlyShardList,
     reports: DeferredReports,
     running: Int32Array = new Int32Array(1),
   ) {
-    this.ctx = ctx;
+    this.commandShards = commandShards;
     this.reports = reports;
     this.samples = new LoadSamples(deps);
     this.running = running;
@@ -239,7 +239,10 @@ export class CommandTiming {
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /** Records a call that took `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. */
+  /**
+   * Records a call that took `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. `shard` is the call's only
+   * shard, and must be given if other commands have run since.
+   */
   record(
     command: CommandInfo,
     args: Args,
@@ -248,15 +251,18 @@ export class CommandTiming {
     client: SlowLogClient,
     replyBytes: number,
     caller: Caller,
+    shard = -1,
   ): void {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
-    // Skip session-only commands: they do not update `held`, which still lists the shards of an earlier command.
-    if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
-      deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
+    const busyMicros = exact ? micros : micros * SAMPLE_EVERY;
+    // Skip session-only commands: they are not routed, so `commandShards` still lists the shards of an earlier command.
+    if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
+    else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
+      for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
     // As in Redis, a script is charged as a whole to the keys that it declares.
     if (this.samples.isOn && caller !== CALLER.script) this.samples.record(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.

@@ -117,7 +117,7 @@ export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
   const { access, shared, rings } = deps;
   return {
     ...deps,
-    latches: access.latches,
+    latched: access.latched,
     headers: access.headers,
     versions: access.versions,
     snapshots: access.snapshots,
@@ -165,6 +165,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     sinks: recordSinks(deps),
     stream: streamSink(deps),
   });
+  access.latched.fail = deps.fail;
   const shared = executorDeps(deps);
   const executor = new Executor({ ...shared, ctx });
   const watches = new Watches(interests, access.latches, clients, cleanup);
@@ -214,7 +215,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, reports, deps.running);
+  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx.commandShards, reports, deps.running);
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {

@@ -193,7 +193,7 @@ export class Dispatcher {
     const changes = this.counters[CHANGES];
     try {
       const result = this.checkAndRun(session, command, args);
-      if (ASSERTS_LATCHES) this.executor.latching.assertions.holdsNone('after a command');
+      if (ASSERTS_LATCHES) this.executor.latched.assertNone('after a command');
       return result;
     } catch (error) {
       // Rethrow if data changed or a latch is held: an error reply would wrongly claim that nothing changed
@@ -338,8 +338,8 @@ export class Dispatcher {
 
   /** Counts the script or transaction that has just run, if it used a single shard. */
   private countLastUse(session: Session): void {
-    const { held, heldCount } = this.executor.ctx;
-    if (heldCount === 1) this.countUse(session, held[0], 1);
+    const { ids, count } = this.executor.ctx.commandShards;
+    if (count === 1) this.countUse(session, ids[0], 1);
   }
 
   /** See PipelineHost. */

@@ -21,6 +21,9 @@ import type { Journal } from '../../storage/journal/journal.ts';
 import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
+import type { LatchSet } from '../../storage/shard/latch-set.ts';
+import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
 import {
   INTEREST,
@@ -79,6 +82,8 @@ const EMERGENCY_BYTES = 1 << 20;
 export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   /** Returns true if error messages about records must omit key names. Defaults to false. */
   hidesUserData?: () => boolean;
+  /** Terminates the process; never returns. */
+  fail: (error: unknown) => never;
   commands: CommandTable;
   journals: readonly Journal[];
   headers: readonly ShardHeader[];
@@ -105,6 +110,7 @@ export class Executor {
   readonly commands: CommandTable;
   readonly router: ShardRouter;
   readonly latching: CommandLatches;
+  readonly latched: LatchSet;
   readonly locks: KeyLocks;
   readonly batch: BatchEffects;
   readonly shown: ShownKeys;
@@ -139,8 +145,9 @@ export class Executor {
     this.commands = deps.commands;
     this.router = new ShardRouter(ctx, deps.hasher);
     this.latching = new CommandLatches(deps);
+    this.latched = deps.latched;
     this.locks = new KeyLocks(ctx, this.router, deps.interests);
-    this.batch = deps.batch ?? new BatchEffects(deps.latches.length);
+    this.batch = deps.batch ?? new BatchEffects(deps.headers.length);
     this.shown = new ShownKeys(ctx, deps.journals, this.router, this.batch);
     ctx.versions = new KeyVersions(ctx, deps.versions, deps.process);
     this.versioned = new VersionedCommands(this, ctx.versions);
@@ -176,14 +183,14 @@ export class Executor {
     attempt: Attempt,
   ): ExecutionResult {
     if (command.readsOnlyKeys || (command.hasSteps && command.spec.sharesSteps === true)) {
-      let result = this.acquireShared(gateBits, attempt);
+      let result = this.acquireShared(this.ctx.commandShards, gateBits, attempt);
       if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, true);
       if (result !== NEEDS_LATCHES) return result;
     }
     let result: ExecutionResult =
       command.isWrite && this.hasLargeValues(command, args)
         ? this.acquireWithLargeValues(command, args, db, gateBits, attempt)
-        : this.acquire(command.isWrite, gateBits, attempt);
+        : this.acquire(this.ctx.commandShards, command.isWrite, gateBits, attempt);
     if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
     return result;
   }
@@ -206,7 +213,7 @@ export class Executor {
       this.touchHeld(command, args);
       if (!this.runAndPublish(command, args, reply, isShared, attempt)) result = NEEDS_LATCHES;
     }
-    this.latching.release();
+    this.latched.release();
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
     return result;
   }
@@ -240,20 +247,40 @@ export class Executor {
     return true;
   }
 
+  /**
+   * Runs `change` as one operation on the shards from `first` to `end` - 1, for work that is not a command. The caller
+   * holds all latches (`underAllLatches`).
+   */
+  runUnderAllLatches({ first, end }: ShardRange, change: (ctx: CommandContext) => void): void {
+    const { ctx } = this;
+    this.latched.borrowAll(() => {
+      ctx.commandShards.select((shard) => shard >= first && shard < end);
+      ctx.beginBackground(0, this.enterShards(), false);
+      change(ctx);
+      this.publishBackground();
+    });
+  }
+
+  /** Publishes the effects of an operation that has run no command. */
+  publishBackground(): void {
+    this.ctx.stageEffects(null);
+    this.publish();
+  }
+
   // ---- latches
 
   /**
-   * Acquires the latches of `ctx.held` exclusively, and checks that the server state still equals `gateBits`. If
+   * Acquires the `wanted` latches exclusively, and checks that the server state still equals `gateBits`. If
    * `writes` is true and a journal lags, returns BUSY. The latches are held only if the result is DONE.
    */
-  acquire(writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
+  acquire(wanted: ReadonlyShardList, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { latching } = this;
-    if (writes && this.journalLags()) {
+    if (writes && this.journalLags(wanted)) {
       if (attempt.priority) latching.leavePriority();
       if (attempt.waits) this.awaitSinks();
       return BUSY;
     }
-    const isHeld = attempt.waits ? latching.acquireWaiting(attempt.priority) : latching.acquire();
+    const isHeld = attempt.waits ? latching.acquireWaiting(wanted, attempt.priority) : latching.acquire(wanted);
     return isHeld ? this.checkState(gateBits, attempt) : BUSY;
   }
 
@@ -261,11 +288,11 @@ export class Executor {
    * Works like `acquire` with shared latches. Returns NEEDS_LATCHES if the caller must use `acquire` instead: the read
    * has side effects, or it must queue for a busy latch.
    */
-  acquireShared(gateBits: number, attempt: Attempt): ExecutionResult | typeof NEEDS_LATCHES {
+  acquireShared(wanted: ReadonlyShardList, gateBits: number, attempt: Attempt): ExecutionResult | typeof NEEDS_LATCHES {
     if (!this.sharedReads.isAllowed) return NEEDS_LATCHES;
-    if (!attempt.waits) return this.latching.acquire(true) ? this.checkState(gateBits, attempt) : BUSY;
+    if (!attempt.waits) return this.latching.acquire(wanted, true) ? this.checkState(gateBits, attempt) : BUSY;
     // `confirm` writes the time to the shards, so it needs exclusive latches.
-    if (attempt.priority || attempt.confirm !== null || !this.latching.shareIfFree()) return NEEDS_LATCHES;
+    if (attempt.priority || attempt.confirm !== null || !this.latching.shareIfFree(wanted)) return NEEDS_LATCHES;
     return this.checkState(gateBits, attempt);
   }
 
@@ -280,7 +307,7 @@ export class Executor {
   private touchHeld(command: Command, args: Args): void {
     const { ctx } = this;
     if (ctx.rules !== null) this.touchByDurabilityRule(command, args);
-    else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
+    else for (let i = 0; i < ctx.commandShards.count; i++) this.touch(ctx.commandShards.ids[i]);
   }
 
   /**
@@ -290,7 +317,7 @@ export class Executor {
    */
   runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
     const { ctx, large } = this;
-    if (ASSERTS_LATCHES) this.latching.assertions.mayRun(ctx, true);
+    if (ASSERTS_LATCHES) this.latched.assertMayRun(ctx.commandShards, true);
     const start = reply.pos;
     const signalled = ctx.modified.count;
     const pinned = large.pinned;
@@ -339,9 +366,10 @@ export class Executor {
 
   /** Returns a number that changes whenever this thread changes the memory of a held shard. */
   mutations(): number {
-    const { spaces, held, heldCount } = this.ctx;
-    let sum = spaces[held[0]].arena.mutations;
-    for (let i = 1; i < heldCount; i++) sum += spaces[held[i]].arena.mutations;
+    const { spaces } = this.ctx;
+    const { ids, count } = this.ctx.commandShards;
+    let sum = spaces[ids[0]].arena.mutations;
+    for (let i = 1; i < count; i++) sum += spaces[ids[i]].arena.mutations;
     return sum;
   }
 
@@ -378,8 +406,8 @@ export class Executor {
     const own = frame - (isDecoded ? args.length(command.payloadArg) : this.large.privateBytes);
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const shard = ctx.held[i];
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
       if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return this.refuse(ERR.OOM);
       const recordBytes = frame > SLACK_BYTES ? this.recordBytesIn(shard, command, args, frame) : frame;
       if (!ctx.records.hasCapacity(shard, recordBytes + SLACK_BYTES, ctx.isBatch))
@@ -396,9 +424,9 @@ export class Executor {
 
   /** Returns the bytes of a large command that go to one shard's journal, so that not every shard reserves all. */
   private recordBytesIn(shard: number, command: Command, args: Args, frameBytes: number): number {
-    const { heldCount, shardOfArg } = this.ctx;
+    const { isCrossShard, shardOfArg } = this.ctx;
     const step = command.spec.argumentsPerKey;
-    if (heldCount === 1 || step === undefined) return frameBytes;
+    if (!isCrossShard || step === undefined) return frameBytes;
     let bytes = 0;
     for (let key = 1; key + step <= args.count; key += step) {
       if (shardOfArg[key] !== shard) continue;
@@ -439,7 +467,8 @@ export class Executor {
     const ctx = this.ctx;
     // During a replay, the caller terminates the process with a message that names the record. If the shards were
     // marked, the acceptor could terminate it first, without that message.
-    if (!ctx.replaysRecords) for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
+    if (!ctx.replaysRecords)
+      for (let i = 0; i < ctx.commandShards.count; i++) this.headers[ctx.commandShards.ids[i]].i32[SHARD.poisoned] = 1;
     this.fail(error);
   }
 
@@ -497,7 +526,8 @@ export class Executor {
    */
   touchByDurabilityRule(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
-    for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
+    for (let i = 0; i < ctx.commandShards.count; i++)
+      batch.mark(ctx.commandShards.ids[i], this.shown.atStart(ctx.commandShards.ids[i]));
     const keys = router.keysOf(command, args);
     recordWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
   }
@@ -510,12 +540,12 @@ export class Executor {
    */
   enterShards(): number {
     const { f64s } = this;
-    const { held, heldCount } = this.ctx;
+    const { ids, count } = this.ctx.commandShards;
     const { clockMs } = this;
     let now = clockMs;
     this.isAhead = false;
-    for (let i = 0; i < heldCount; i++) {
-      const newestMs = f64s[held[i]][NEWEST_MS];
+    for (let i = 0; i < count; i++) {
+      const newestMs = f64s[ids[i]][NEWEST_MS];
       if (Math.abs(newestMs - clockMs) > this.time.toleranceMs && !this.isReplay) return this.enterByClock();
       now = Math.max(now, newestMs);
     }
@@ -536,13 +566,13 @@ export class Executor {
     const { ctx, time } = this;
     const now = time.advanceHeld();
     this.clockMs = time.clockMs;
-    for (let i = 0; i < ctx.heldCount; i++) this.isAhead ||= time.isAhead(ctx.held[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) this.isAhead ||= time.isAhead(ctx.commandShards.ids[i]);
     if (!this.isAhead) {
       this.enterAt(now);
       return now;
     }
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const shard = ctx.held[i];
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
       // Do not propagate the time from before the clock change to shards that already follow the new clock.
       if (time.isAhead(shard) && !time.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = this.usageBits();
@@ -565,8 +595,8 @@ export class Executor {
   private enterAt(now: number): void {
     const { ctx, f64s } = this;
     const clock = this.usageBits();
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const shard = ctx.held[i];
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
       // The time changes only once per millisecond. Storing it for every command would invalidate the cache line for
       // the other workers.
       if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
@@ -586,14 +616,14 @@ export class Executor {
    * Returns true if writes must wait because a journal has too much unwritten data (rule "nothing fails under a latch")
    * or its fsync is overdue (rule "written before the reply"). First tries to write the pending data.
    */
-  journalLags(): boolean {
-    const { held, heldCount, records } = this.ctx;
+  journalLags({ ids, count }: ReadonlyShardList): boolean {
+    const { records, monotonicMs } = this.ctx;
     // A script without keys has no shard yet.
-    if (heldCount === 0) return records.stream?.isBehind() === true;
-    for (let i = 0; i < heldCount; i++) {
-      if (!records.isBehind(held[i], this.ctx.monotonicMs)) continue;
-      records.catchUp(held[i]);
-      if (records.isBehind(held[i], this.ctx.monotonicMs)) return true;
+    if (count === 0) return records.stream?.isBehind() === true;
+    for (let i = 0; i < count; i++) {
+      if (!records.isBehind(ids[i], monotonicMs)) continue;
+      records.catchUp(ids[i]);
+      if (records.isBehind(ids[i], monotonicMs)) return true;
     }
     return false;
   }
@@ -609,7 +639,7 @@ export class Executor {
   /** Rechecks admission under the latches (rule "decide under the latch"). On failure, releases them: GATE. */
   private checkState(gateBits: number, { confirm }: Attempt): ExecutionResult {
     if (this.isStateUnchanged(gateBits) && (confirm === null || confirm())) return DONE;
-    this.latching.release();
+    this.latched.release();
     return GATE;
   }
 
@@ -634,7 +664,7 @@ export class Executor {
 
   /** Releases the latches so that a held shard's blocked clients are served first (rule "serve before release"). */
   yieldToBlockedClients(): ExecutionResult {
-    this.latching.release();
+    this.latched.release();
     return GATE;
   }
 
@@ -659,12 +689,12 @@ export class Executor {
     gateBits: number,
     attempt: Attempt,
   ): ExecutionResult {
-    const result = this.acquire(true, gateBits, attempt);
+    const result = this.acquire(this.ctx.commandShards, true, gateBits, attempt);
     if (result !== DONE) return result;
     const { ctx, huge } = this;
     const valueArgs = longValueArgs(command, args);
     const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
-    const shardOf = (arg: number): number => (command.oneKey ? ctx.held[0] : ctx.shardOfArg[arg - 1]);
+    const shardOf = (arg: number): number => (command.oneKey ? ctx.commandShards.ids[0] : ctx.shardOfArg[arg - 1]);
     const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
     if (command.spec.storedValues!.replaces?.(args) === true)
       for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db);
@@ -672,10 +702,10 @@ export class Executor {
     if (this.checkState(gateBits, attempt) !== DONE) return GATE;
     for (const arg of hugeArgs) huge.prepare(shardOf(arg), args.length(arg));
     for (const arg of valueArgs) if (!this.large.prepare(ctx.spaces[shardOf(arg)].arena, args, arg)) break;
-    this.latching.release();
+    this.latched.release();
     huge.finish();
     this.large.fill(args);
-    return this.acquire(false, gateBits, attempt);
+    return this.acquire(this.ctx.commandShards, false, gateBits, attempt);
   }
 
   /**

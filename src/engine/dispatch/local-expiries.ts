@@ -89,19 +89,16 @@ export class LocalExpiries {
     const db = Number.parseInt(name, 10);
     const key = Buffer.from(name.slice(name.indexOf(' ') + 1), 'latin1');
     const ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
-    ctx.held[0] = ks.shard;
-    ctx.heldCount = 1;
-    if (executor.journalLags() || !executor.latching.acquire()) return false;
+    ctx.commandShards.setOne(ks.shard);
+    if (executor.journalLags(ctx.commandShards) || !executor.latching.acquire(ctx.commandShards)) return false;
     const mayRemove = this.mayRemove(ks) && expiry <= executor.enterShards();
     const h = mayRemove ? ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length) : 0;
     if (h !== 0 && ks.expiryOf(h) === expiry) {
-      ctx.begin(ctx.args, ctx.reply, db, executor.enterShards(), true);
-      ctx.writes = true;
+      ctx.beginBackground(db, executor.enterShards(), true);
       removeExpiredKey(ctx, ks, db, h);
-      ctx.stageEffects(null);
-      executor.publish();
+      executor.publishBackground();
     }
-    executor.latching.release();
+    executor.latched.release();
     return mayRemove;
   }
 

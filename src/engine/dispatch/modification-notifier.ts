@@ -100,7 +100,7 @@ export class ModificationNotifier implements ChangeListeners {
       this.pushes.changes.invalidateAll();
     }
     modified.clear();
-    this.readyKeys.serve(ctx);
+    this.readyKeys.serve();
   }
 
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void {

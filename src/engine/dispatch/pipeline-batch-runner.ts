@@ -20,6 +20,7 @@ import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
@@ -60,9 +61,7 @@ export class PipelineBatchRunner {
   private readonly latches: readonly Latch[];
   private readonly calls: CallStatistics;
   private readonly batchedCalls: BatchedCalls;
-  /** The latched shards. `ctx.held` contains only the shard of the running command. */
-  private readonly shards: Int32Array;
-  private shardCount = 0;
+  private readonly wanted: ShardList;
   private readonly collected = new ShardSet();
   private isShared = false;
   private gateBits = 0;
@@ -78,16 +77,16 @@ export class PipelineBatchRunner {
     this.reply = reply;
     this.latches = executor.latching.latches;
     this.calls = calls;
-    this.batchedCalls = new BatchedCalls(calls.timing, commandStats, executor.ctx);
-    this.shards = new Int32Array(this.ctx.shards);
+    this.batchedCalls = new BatchedCalls(calls.timing, commandStats);
+    this.wanted = new ShardList(this.ctx.shards);
   }
 
   /**
-   * Selects the commands of the next batch from the range [from, end), and writes their shards to `ctx.held` in
-   * ascending order. An exclusive batch covers at most `maxShards` shards. Returns the index after its last command.
+   * Selects the commands of the next batch from the range [from, end), and collects their shards. An exclusive batch
+   * covers at most `maxShards` shards. Returns the index after its last command.
    */
   collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maxShards = this.ctx.shards): number {
-    const { ctx, collected } = this;
+    const { collected } = this;
     const first = args[from].keyShard;
     let shardsLeft = !isShared && this.hasWaiters(first) ? 0 : maxShards - 1;
     collected.clear();
@@ -98,7 +97,7 @@ export class PipelineBatchRunner {
       if (!isShared && !collected.has(shard) && (shardsLeft-- === 0 || this.hasWaiters(shard))) break;
       collected.add(shard);
     }
-    ctx.heldCount = collected.writeTo(ctx.held);
+    this.wanted.copySet(collected);
     return next;
   }
 
@@ -112,22 +111,18 @@ export class PipelineBatchRunner {
    * Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
   begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
-    const { executor, ctx } = this;
+    const { executor, ctx, wanted } = this;
     ctx.reads?.begin(session, false);
     const result = isShared
-      ? executor.acquireShared(gateBits, FIRST_ATTEMPT)
-      : executor.acquire(writes, gateBits, FIRST_ATTEMPT);
+      ? executor.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
+      : executor.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
     if (result !== DONE) return false;
+    ctx.commandShards.copy(wanted);
     if (!this.beginOperation(session, args, isShared)) {
-      executor.latching.release();
+      executor.latched.release();
       return false;
     }
-    for (let i = 0; i < ctx.heldCount; i++) {
-      this.shards[i] = ctx.held[i];
-      if (ctx.rules === null) executor.touch(ctx.held[i]);
-    }
-    this.shardCount = ctx.heldCount;
-    ctx.heldCount = 1;
+    if (ctx.rules === null) for (let i = 0; i < wanted.count; i++) executor.touch(wanted.ids[i]);
     this.isShared = isShared;
     this.gateBits = gateBits;
     this.needsExclusive = false;
@@ -139,7 +134,7 @@ export class PipelineBatchRunner {
     if (isShared) return executor.sharedReads.begin(args, reply, db, noTouch);
     ctx.begin(args, reply, db, executor.enterShards(), noTouch);
     return (
-      !executor.isAhead && !executor.hasSettlingOrKeyLocks && (ctx.heldCount === 1 || (ctx.listening & WAITERS) === 0)
+      !executor.isAhead && !executor.hasSettlingOrKeyLocks && (!ctx.isCrossShard || (ctx.listening & WAITERS) === 0)
     );
   }
 
@@ -181,7 +176,8 @@ export class PipelineBatchRunner {
   /** Runs one command. Returns false if it is a read that needs an exclusive latch. */
   private step(command: Command, args: Args): boolean {
     const { executor, ctx } = this;
-    ctx.held[0] = ctx.shardOfArg[command.firstKey] = args.keyShard;
+    ctx.commandShards.setOne(args.keyShard);
+    ctx.shardOfArg[command.firstKey] = args.keyShard;
     ctx.hashes[command.firstKey] = args.keyHash;
     ctx.beginNext(args);
     if (ctx.rules !== null) executor.touchByDurabilityRule(command, args);
@@ -192,13 +188,13 @@ export class PipelineBatchRunner {
   private canContinueAfterServing(session: Session): boolean {
     // Serving a blocked client switched read tracking to that client, so switch it back to this session.
     this.ctx.reads?.begin(session, false);
-    return this.isShared || this.executor.isShardUnchanged(this.shards[0]);
+    return this.isShared || this.executor.isShardUnchanged(this.wanted.ids[0]);
   }
 
   /** Releases the latches, and completes the accounting of the commands from index `from` to `to` - 1. */
   end(session: Session, { commands, args }: PipelineReader, from: number, to: number): void {
-    for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();
-    if (ASSERTS_LATCHES) this.executor.latching.assertions.holdsNone('after a pipeline batch');
+    this.executor.latched.release();
+    if (ASSERTS_LATCHES) this.executor.latched.assertNone('after a pipeline batch');
     if (to === from) return;
     this.calls.countProcessed(session, to - from, commands[to - 1]!);
     this.batchedCalls.flush(session);

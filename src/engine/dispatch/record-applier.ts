@@ -11,12 +11,11 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
 import { NOTHING_PREPARED } from '../api/command-steps.ts';
-import { BUSY, DONE, type ExecutionResult, GATE } from '../api/session/verdict.ts';
+import type { ExecutionResult } from '../api/session/verdict.ts';
 import type { Attempt } from './attempt.ts';
 import type { Executor } from './executor.ts';
 import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-import { continueBuild } from './waiting/long-payloads.ts';
 
 /** The origin of records. It determines which clock they run with, and whether they are passed on to the sinks. */
 export interface RecordSource {
@@ -108,21 +107,5 @@ export class RecordApplier {
     executor.ctx.beginNextOfBatch(args, db, false);
     executor.runCommand(command, args, reply, build === null ? NOTHING_PREPARED : { ...NOTHING_PREPARED, build });
     if (executor.large.active) executor.large.finish(reply);
-  }
-
-  /**
-   * Builds the value of a large RESTORE in steps, each under the shard's latch, so that clients need not wait for the
-   * whole build. Calls `shouldContinue` after each step. Returns DONE, BUSY (this thread will be woken), or GATE if
-   * `shouldContinue` returned false.
-   */
-  buildAhead(build: PayloadBuild, priority: boolean, shouldContinue: () => boolean): ExecutionResult {
-    const { executor } = this;
-    for (; !build.isDone; priority = false) {
-      executor.ctx.held[0] = build.ks.shard;
-      executor.ctx.heldCount = 1;
-      if (continueBuild(executor, build, priority) === BUSY) return BUSY;
-      if (!shouldContinue()) return GATE;
-    }
-    return DONE;
   }
 }

@@ -3,9 +3,6 @@
  * rehashing of tables. Runs in slices under the latch, and skips a shard whose latch is busy.
  */
 
-import type { Latch } from '../../../native-free-shm/sync/latch.ts';
-import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
 import {
   INTEREST,
@@ -16,10 +13,9 @@ import {
   STATE,
   WAIT_BITS,
 } from '../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import { removeExpiredFields, removeExpiredKey } from '../api/records/expired-keys.ts';
 import { writeAbort } from '../api/records/part-records.ts';
-import type { ShardTime } from './shard-time.ts';
+import type { Executor } from './executor.ts';
 
 /** Entries removed, or buckets rehashed, per acquisition of the latch. */
 const STEPS_PER_SLICE = 32;
@@ -37,9 +33,7 @@ const AHEAD_BUDGET_MS = 10;
 const HIDDEN_DELAY_MS = 1000;
 
 export interface ShardMaintenanceDeps {
-  ctx: CommandContext;
-  time: ShardTime;
-  latches: readonly Latch[];
+  executor: Executor;
   headers: readonly ShardHeader[];
   /** Returns true if this thread owns the shard. */
   owns: (shard: number) => boolean;
@@ -51,8 +45,6 @@ export interface ShardMaintenanceDeps {
   trimLogs?: (shard: number) => void;
   /** The shared words of the process, indexed by PROCESS. */
   process: Int32Array;
-  args: Args;
-  reply: ReplyWriter;
   uptimeMs: () => number;
 }
 
@@ -63,11 +55,13 @@ export class ShardMaintenance {
    */
   hasClosedLatch = false;
   private readonly deps: ShardMaintenanceDeps;
+  private readonly executor: Executor;
   /** The shard that this tick begins with. */
   private first = 0;
 
   constructor(deps: ShardMaintenanceDeps) {
     this.deps = deps;
+    this.executor = deps.executor;
   }
 
   /**
@@ -75,7 +69,9 @@ export class ShardMaintenance {
    * unix ms. Returns true if work remains and the next tick should run immediately.
    */
   tick(nowMs: number): boolean {
-    const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
+    const { owns, isAbandoned, uptimeMs } = this.deps;
+    const { time } = this.executor;
+    const { latches } = this.executor.latched;
     const beganMs = uptimeMs();
     let more = false;
     this.hasClosedLatch = false;
@@ -100,10 +96,11 @@ export class ShardMaintenance {
    * so it is meant for idle mode.
    */
   nextExpiry(): number {
-    const { ctx, latches, owns, process } = this.deps;
+    const { owns, process } = this.deps;
+    const { ctx, latched } = this.executor;
     let next = Number.POSITIVE_INFINITY;
     if ((process[PROCESS.state] & STATE.replica) !== 0) return next;
-    for (const [shard, latch] of latches.entries()) {
+    for (const [shard, latch] of latched.latches.entries()) {
       if (!owns(shard) || !ctx.leads(shard)) continue;
       if (!latch.tryAcquire()) return 0;
       const { databases, expiries, fieldExpiries } = ctx.spaces[shard];
@@ -119,14 +116,14 @@ export class ShardMaintenance {
    * busy.
    */
   private slice(shard: number, nowMs: number): boolean {
-    const { ctx, headers, latches, process, time } = this.deps;
+    const { headers, process } = this.deps;
+    const { ctx, latching, latched, time } = this.executor;
     // Keys must not expire before all records are replayed: a later record can remove the expiry time.
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
-    const latch = latches[shard];
-    if (!latch.tryAcquire()) return false;
+    if (!latching.tryShard(shard)) return false;
     // Skip the shard until its blocked clients are served: the key that they are about to receive must not expire.
     if ((headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0) {
-      latch.release();
+      latched.release();
       return false;
     }
     const now = time.advance(shard, nowMs);
@@ -136,7 +133,7 @@ export class ShardMaintenance {
     const expired = (isAhead || process[PROCESS.expiryPaused] === 0) && this.expire(shard, now);
     // Postpone all other maintenance until the shard accepts writes again.
     if (isAhead && expired) {
-      latch.release();
+      latched.release();
       return true;
     }
     if (headers[shard].i32[SHARD.openParts] === OPEN_PARTS.unowned && ctx.leads(shard)) this.abortParts(shard, now);
@@ -155,24 +152,22 @@ export class ShardMaintenance {
     // Do not rehash during a load, which has presized the tables for keys that are still to come.
     const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
-    latch.release();
+    latched.release();
     return expired || collected || freed || rehashed || evicted;
   }
 
   /** Tells the readers of the journal to discard the parts of a value that will get no end record. */
   private abortParts(shard: number, now: number): void {
-    const { args, ctx, headers, reply } = this.deps;
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
-    ctx.begin(args, reply, 0, now, true);
+    const { ctx } = this.executor;
+    ctx.beginBackground(0, now, false);
     writeAbort((argc) => ctx.records.journals.start(ctx, ctx.spaces[shard], 0, argc));
     ctx.publish();
-    headers[shard].i32[SHARD.openParts] = OPEN_PARTS.none;
+    ctx.headerWords[shard][SHARD.openParts] = OPEN_PARTS.none;
   }
 
   /** Evicts tracked keys in excess of tracking-table-max-keys. Returns true if more may need to be evicted. */
   private evictTracked(shard: number): boolean {
-    const { reads } = this.deps.ctx;
+    const { reads } = this.executor.ctx;
     if (reads === null) return false;
     let evicted = 0;
     while (evicted < STEPS_PER_SLICE && reads.evict(shard)) evicted++;
@@ -181,14 +176,11 @@ export class ShardMaintenance {
 
   /** Deletes expired keys and hash fields, earliest first. Returns true if it stopped at STEPS_PER_SLICE. */
   private expire(shard: number, now: number): boolean {
-    const { args, ctx, process, reply } = this.deps;
-    const state = process[PROCESS.state];
+    const { ctx } = this.executor;
+    const state = this.deps.process[PROCESS.state];
     if ((state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0) return false;
     const ks = ctx.spaces[shard];
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
-    ctx.begin(args, reply, 0, now, true);
-    ctx.writes = false;
+    ctx.beginBackground(0, now, false);
     let steps = STEPS_PER_SLICE;
     for (let db = 0; db < ks.databases && steps > 0; db++) {
       while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
@@ -210,8 +202,7 @@ export class ShardMaintenance {
   }
 
   private expired(more: boolean): boolean {
-    this.deps.ctx.stageEffects(null);
-    this.deps.ctx.publish();
+    this.executor.publishBackground();
     return more;
   }
 }

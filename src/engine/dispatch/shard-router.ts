@@ -1,4 +1,4 @@
-/** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
+/** Finds the shards of a command's keys: fills `ctx.commandShards`, and hash and shard of each key argument. */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -6,6 +6,7 @@ import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
+import type { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { ERR } from '../api/errors.ts';
@@ -37,11 +38,13 @@ export class ShardRouter {
   private readonly shards: number;
   private readonly needsSlots: boolean;
   private readonly shardOfSlot: Uint8Array;
+  private readonly selected: ShardList;
   private readonly needed = new ShardSet();
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
 
   constructor(ctx: CommandContext, hasher: HalfSipHash) {
     this.ctx = ctx;
+    this.selected = ctx.commandShards;
     this.hasher = hasher;
     this.shards = ctx.spaces.length;
     this.needsSlots = this.shards > 1 || ctx.spaces[0].slots !== null;
@@ -77,7 +80,7 @@ export class ShardRouter {
   }
 
   /**
-   * Writes the command's shards to `ctx.held`. Returns the shard if there is only one, SEVERAL_SHARDS, or a code for
+   * Writes the command's shards to `ctx.commandShards`. Returns the shard if there is only one, SEVERAL_SHARDS, or a code for
    * `routeError`. A command with invalid arguments is routed to shard 0, where its handler replies with the error.
    */
   route(command: CommandInfo, args: Args, db: number): number {
@@ -97,9 +100,7 @@ export class ShardRouter {
   }
 
   private selectShard(shard: number): number {
-    const { ctx } = this;
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
+    this.selected.setOne(shard);
     return shard;
   }
 
@@ -114,7 +115,7 @@ export class ShardRouter {
   }
 
   private routeKeys(command: CommandInfo, args: Args, db: number): number {
-    const { ctx, needed } = this;
+    const { ctx, needed, selected } = this;
     const keys = this.keysOf(command, args);
     // The arguments are invalid. Any shard will do, because the handler replies with an error before it looks up a key.
     if (keys < 0) return this.selectShard(0);
@@ -127,9 +128,9 @@ export class ShardRouter {
       if (keys > 1) this.prefetcher.add(ctx.spaces[shard], db, ctx.hashes[arg]);
     }
     if (keys > 1) this.prefetcher.run();
-    ctx.heldCount = needed.writeTo(ctx.held);
-    if (ctx.heldCount === 0) return this.selectShard(0);
-    return ctx.heldCount === 1 ? ctx.held[0] : SEVERAL_SHARDS;
+    selected.copySet(needed);
+    if (selected.count === 0) return this.selectShard(0);
+    return selected.count === 1 ? selected.ids[0] : SEVERAL_SHARDS;
   }
 
   /** Selects all shards, and also computes the hash and shard of each key. */
@@ -140,10 +141,10 @@ export class ShardRouter {
     return shard === KEY_TOO_LONG ? shard : this.selectAllShards();
   }
 
+  private readonly mayUse = (shard: number): boolean => this.ctx.mayUse(shard);
+
   private selectAllShards(): number {
-    const { ctx } = this;
-    ctx.heldCount = 0;
-    for (let shard = 0; shard < this.shards; shard++) if (ctx.mayUse(shard)) ctx.held[ctx.heldCount++] = shard;
+    this.selected.select(this.mayUse);
     return this.shards === 1 ? 0 : SEVERAL_SHARDS;
   }
 

@@ -62,9 +62,9 @@ export class ShardTime {
    * Reads the clock and moves the held shards' times as close to it as is allowed. Returns the latest of these times.
    */
   advanceHeld(): number {
-    const { held, heldCount } = this.deps.ctx;
+    const { ids, count } = this.deps.ctx.commandShards;
     let now = (this.clockMs = this.deps.nowMs());
-    for (let i = 0; i < heldCount; i++) now = Math.max(now, this.follow(held[i]));
+    for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));
     return now;
   }
 
@@ -98,8 +98,8 @@ export class ShardTime {
    * that is not ahead.
    */
   hidesLiveKeys(nowMs: number): boolean {
-    const { held, heldCount } = this.deps.ctx;
-    for (let i = 0; i < heldCount; i++) if (!this.isAhead(held[i]) && this.hasExpired(held[i], nowMs)) return true;
+    const { ids, count } = this.deps.ctx.commandShards;
+    for (let i = 0; i < count; i++) if (!this.isAhead(ids[i]) && this.hasExpired(ids[i], nowMs)) return true;
     return false;
   }
 
@@ -109,14 +109,14 @@ export class ShardTime {
    * that the remaining keys are alive, and the shard's time is lowered.
    */
   markRecord(command: Command, args: Args): void {
-    const { held, heldCount } = this.deps.ctx;
+    const { ids, count } = this.deps.ctx.commandShards;
     // Writes to a history key count as part of an expiry, because expiring a key also appends to its history.
     const isExpiry =
       command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
-    for (let i = 0; i < heldCount; i++) {
-      if (!this.isAhead(held[i])) continue;
-      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.deps.uptimeMs() + DELETION_TIMEOUT_MS;
-      else this.lower(held[i]);
+    for (let i = 0; i < count; i++) {
+      if (!this.isAhead(ids[i])) continue;
+      if (isExpiry) this.f64s[ids[i]][SHARD_F64.deletionTimeoutMs] = this.deps.uptimeMs() + DELETION_TIMEOUT_MS;
+      else this.lower(ids[i]);
     }
   }
 

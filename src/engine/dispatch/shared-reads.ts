@@ -27,7 +27,7 @@ const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const LATCH_COMMANDS = COUNTER.latchCommands;
 
-/** Runs an executor's `readsOnlyKeys` commands under shared latches on the shards in `ctx.held`. */
+/** Runs an executor's `readsOnlyKeys` commands under shared latches on the shards in `ctx.commandShards`. */
 export class SharedReads {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -49,9 +49,9 @@ export class SharedReads {
     const { f64s, clockMs } = executor;
     const usageBits = executor.usageBits();
     let nowMs = clockMs;
-    for (let i = 0; i < ctx.heldCount; i++) {
-      nowMs = Math.max(nowMs, f64s[ctx.held[i]][NEWEST_MS]);
-      ctx.spaces[ctx.held[i]].clock = usageBits;
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      nowMs = Math.max(nowMs, f64s[ctx.commandShards.ids[i]][NEWEST_MS]);
+      ctx.spaces[ctx.commandShards.ids[i]].clock = usageBits;
     }
     ctx.begin(args, reply, db, nowMs, noTouch);
     ctx.writes = false;
@@ -61,7 +61,7 @@ export class SharedReads {
   /** Like Executor.runCommand. Returns false and discards the reply if the command needs exclusive latches. */
   run(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): boolean {
     const { executor, ctx } = this;
-    if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(ctx, false);
+    if (ASSERTS_LATCHES) executor.latched.assertMayRun(ctx.commandShards, false);
     const { counters, changes } = ctx;
     const start = reply.pos;
     const hits = counters[HITS];
@@ -92,7 +92,8 @@ export class SharedReads {
   }
 
   private setReadOnly(isReadOnly: boolean): void {
-    const { spaces, held, heldCount } = this.ctx;
-    for (let i = 0; i < heldCount; i++) spaces[held[i]].arena.isReadOnly = isReadOnly;
+    const { spaces } = this.ctx;
+    const { ids, count } = this.ctx.commandShards;
+    for (let i = 0; i < count; i++) spaces[ids[i]].arena.isReadOnly = isReadOnly;
   }
 }

@@ -39,9 +39,9 @@ export class ShardLoads {
     this.own = this.all.subarray(thread * this.stride, thread * this.stride + memory.shards);
   }
 
-  /** Records that a command held the first `count` of `shards` for `micros`. */
-  add(shards: Int32Array, count: number, micros: number): void {
-    for (let i = 0; i < count; i++) this.own[shards[i]] += micros;
+  /** Records that a command held a shard for `micros`. */
+  add(shard: number, micros: number): void {
+    this.own[shard] += micros;
   }
 
   /** Returns the estimated busy time of a shard since the start. */

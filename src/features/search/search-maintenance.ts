@@ -91,9 +91,9 @@ class IndexMaintenance {
    * build has to wait for evictions, which begin only after the load.
    */
   buildDuringLoad(shard: number): void {
-    const { access, control, host } = this.worker;
+    const { executor, control, host } = this.worker;
     this.worker.readClock();
-    if (access.latches[shard].tryAcquire() && !this.step(shard)) control.send({ kind: 'indexes-built', shard });
+    if (executor.latching.tryShard(shard) && !this.step(shard)) control.send({ kind: 'indexes-built', shard });
     else host.soon(() => this.buildDuringLoad(shard));
   }
 
@@ -105,7 +105,7 @@ class IndexMaintenance {
     const { access, executor, host, start } = this.worker;
     const { uptimeMs } = host.clock;
     const endMs = uptimeMs() + SLICE_MS;
-    const { spaces, latches } = access;
+    const { spaces } = access;
     let hasMore = false;
     for (let i = 0; i < spaces.length; i++) {
       const shard = (this.first + i) % spaces.length;
@@ -116,7 +116,7 @@ class IndexMaintenance {
         this.first = shard;
         return true;
       }
-      if (!latches[shard].tryAcquire()) {
+      if (!executor.latching.tryShard(shard)) {
         hasMore ||= spaces[shard].index!.pending > 0;
         continue;
       }
@@ -130,13 +130,11 @@ class IndexMaintenance {
    * more work can be done immediately.
    */
   private step(shard: number): boolean {
-    const { access, executor, host } = this.worker;
+    const { executor, host } = this.worker;
     const { ctx } = executor;
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
     ctx.beginBackgroundStep();
     const hasMore = indexesOf(ctx, shard).maintain(executor.enterShards(), host.clock.uptimeMs);
-    access.latches[shard].release();
+    executor.latched.release();
     return hasMore;
   }
 
@@ -148,7 +146,7 @@ class IndexMaintenance {
     const { access, executor } = this.worker;
     const { shard } = access.spaces.reduce((most, ks) => (ks.index!.pending > most.index!.pending ? ks : most));
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
-    if (isLoading || !access.latches[shard].tryAcquire()) return false;
+    if (isLoading || !executor.latching.tryShard(shard)) return false;
     this.step(shard);
     return true;
   }
@@ -191,10 +189,10 @@ class IndexMaintenance {
       const usedBeforeMs = nowMs - index.temporarySeconds * 1000;
       if (index.temporarySeconds === 0 || this.responsibleSinceMs >= usedBeforeMs) continue;
       const isUnused = access.spaces.every((ks) => {
-        if (!access.latches[ks.shard].tryAcquire()) return false;
+        if (!executor.latching.tryShard(ks.shard)) return false;
         executor.ctx.beginBackgroundStep();
         const lastMs = indexesOf(executor.ctx, ks.shard).lastUseMs(id);
-        access.latches[ks.shard].release();
+        executor.latched.release();
         return lastMs < usedBeforeMs;
       });
       if (isUnused) this.drop(index.name, bits);

@@ -18,13 +18,13 @@ const PAUSE_MS = 1;
 const ROUNDS_BEFORE_PRIORITY = 8;
 
 /** The members of ShardAccess that are needed to acquire all latches. */
-export type LatchSet = Pick<ShardAccess, 'latches' | 'latchPriority'>;
+export type LatchAccess = Pick<ShardAccess, 'latches' | 'latchPriority'>;
 
 /**
  * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has acquired them, so use
  * it on workers for rare changes, never for a client's data command. If `change` throws, the latches stay held.
  */
-export function underAllLatches(access: LatchSet, change: () => void): void {
+export function underAllLatches(access: LatchAccess, change: () => void): void {
   for (let round = 0; !takeAll(access, round); round++) sleep(NAP_MS);
   change();
   releaseAll(access.latches, access.latches.length);
@@ -34,13 +34,13 @@ export function underAllLatches(access: LatchSet, change: () => void): void {
  * Like underAllLatches, but lets the event loop run while waiting. The acceptor needs that to detect signals and thread
  * deaths.
  */
-export async function underAllLatchesSoon(access: LatchSet, change: () => void): Promise<void> {
+export async function underAllLatchesSoon(access: LatchAccess, change: () => void): Promise<void> {
   for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);
   change();
   releaseAll(access.latches, access.latches.length);
 }
 
-function takeAll({ latches, latchPriority }: LatchSet, round: number): boolean {
+function takeAll({ latches, latchPriority }: LatchAccess, round: number): boolean {
   const withPriority = round >= ROUNDS_BEFORE_PRIORITY;
   if (withPriority) {
     if (!latchPriority.request()) return false;

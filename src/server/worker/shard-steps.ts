@@ -58,10 +58,11 @@ export class ShardSteps {
     }
     const latch = access.latches[shard];
     while (!latch.acquireSpin(SPIN_MICROS) && !latchFor(latch)) await this.nextWake();
+    access.latched.add(shard);
     try {
       return step(access.spaces[shard]);
     } finally {
-      latch.release();
+      access.latched.release();
     }
   }
 
@@ -90,14 +91,12 @@ export class ShardSteps {
   }
 
   private deleteEntries(ks: Keyspace, db: number, entries: number[], event: KeyEvent | null): void {
-    const { executor, args, reply, access, pushes } = this.worker;
+    const { executor, access, pushes } = this.worker;
     const { ctx } = executor;
-    ctx.held[0] = ks.shard;
-    ctx.heldCount = 1;
+    ctx.commandShards.setOne(ks.shard);
     // No client made this change, so NOLOOP must not suppress the invalidation for any client.
     pushes.reads.client = -1;
-    ctx.begin(args, reply, db, executor.enterShards(), true);
-    ctx.writes = true;
+    ctx.beginBackground(db, executor.enterShards(), true);
     try {
       for (const h of entries) {
         ctx.changes?.addKey(ks.shard, ks.hashOf(h));
@@ -110,8 +109,7 @@ export class ShardSteps {
         ks.remove(db, h);
       }
       ctx.dirty = entries.length;
-      ctx.stageEffects(null);
-      ctx.publish();
+      executor.publishBackground();
     } catch (error) {
       executor.poison(error);
     }

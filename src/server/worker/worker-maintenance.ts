@@ -30,17 +30,13 @@ export interface Maintenance {
  * `runSoon` runs it after one millisecond.
  */
 export function shardMaintenance(worker: WorkerThread): Maintenance {
-  const { host, access, start, executor, args, reply, latency, dispatcher, durability } = worker;
-  const { latches, headers, heartbeats, process } = access;
+  const { host, access, start, executor, latency, dispatcher, durability } = worker;
+  const { headers, heartbeats, process } = access;
   const ownerOf = access.owners.ofShard;
   const shards = new ShardMaintenance({
-    ctx: executor.ctx,
-    time: executor.time,
-    latches,
+    executor,
     headers,
     process,
-    args,
-    reply,
     uptimeMs: host.clock.uptimeMs,
     owns: (shard) => ownerOf[shard] === start.worker,
     isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,

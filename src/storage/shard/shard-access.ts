@@ -1,7 +1,7 @@
 /** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
 
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
-import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { Arena, type ArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
@@ -13,11 +13,13 @@ import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
 import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
 import { SizeLimits } from '../types/size-limits.ts';
 import { InterestTable } from './interest-table.ts';
+import { LatchSet } from './latch-set.ts';
 import { ShardOwners } from './shard-owners.ts';
 import { attachVersions, type ShardVersions } from './shard-versions.ts';
 import {
@@ -31,6 +33,21 @@ import {
   STATE_GENERATION,
 } from './shared-memory.ts';
 
+/** An arena that runs an assertion before each change. Only the tests use it. */
+class AssertingArena extends Arena {
+  private readonly assertMayWrite: () => void;
+
+  constructor(memory: ArenaMemory, assertMayWrite: () => void) {
+    super(memory);
+    this.assertMayWrite = assertMayWrite;
+  }
+
+  override mustBeWritable(): void {
+    super.mustBeWritable();
+    this.assertMayWrite();
+  }
+}
+
 /** Opens the shared memory for one thread. Its arrays are indexed by shard, unless they say otherwise. */
 export class ShardAccess {
   readonly process: Int32Array;
@@ -38,6 +55,7 @@ export class ShardAccess {
   readonly pauseEnd: Float64Array;
   readonly headers: readonly ShardHeader[];
   readonly latches: readonly Latch[];
+  readonly latched: LatchSet;
   readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
   /** The distinct page pools that the shards allocate from. */
@@ -86,12 +104,13 @@ export class ShardAccess {
         pool,
       );
     });
+    const latched = (this.latched = new LatchSet(this.latches));
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(
       (shard, i) =>
         new Keyspace(
           i,
-          new Arena(shard.arena),
+          ASSERTS_LATCHES ? new AssertingArena(shard.arena, () => latched.assertMayWrite(i)) : new Arena(shard.arena),
           shard.roots,
           shared.databases,
           hasher,

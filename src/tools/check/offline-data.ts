@@ -78,7 +78,7 @@ export class OfflineData implements StoredState {
       commands: COMMANDS,
       journals: [],
       interests: [],
-      latches: access.latches,
+      latched: access.latched,
       latchPriority: access.latchPriority,
       headers: access.headers,
       versions: access.versions,

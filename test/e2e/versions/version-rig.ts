@@ -74,14 +74,10 @@ export class VersionRig extends WorkerRig {
 
   /** Runs the workers' periodic maintenance until no work is left. */
   settle(): void {
-    for (const { server, executor, access, reply } of this.workers) {
-      const { ctx } = executor;
+    for (const { server, executor, access } of this.workers) {
       const maintenance = new ShardMaintenance({
         ...access,
-        ctx,
-        time: executor.time,
-        args: ctx.args,
-        reply,
+        executor,
         uptimeMs: this.uptimeMs,
         owns: () => true,
         isAbandoned: () => false,

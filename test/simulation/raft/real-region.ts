@@ -139,13 +139,11 @@ export class RealRegion implements RegionData {
   }
 
   private removeKeys(): void {
-    const { executor, reply } = this.data.worker;
-    const { ctx } = executor;
-    ctx.heldCount = 0;
-    for (const { shard } of this.own(ctx.spaces)) ctx.held[ctx.heldCount++] = shard;
-    ctx.begin(ctx.args, reply, 0, executor.enterShards(), true);
-    for (const ks of this.own(ctx.spaces)) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
-    executor.publish();
+    const { executor } = this.data.worker;
+    const own = this.own(executor.ctx.spaces);
+    executor.runUnderAllLatches({ first: own[0].shard, end: own[0].shard + own.length }, (ctx) => {
+      for (const ks of own) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
+    });
   }
 
   private loadRdb(path: string): void {

@@ -4,7 +4,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
-import { Args } from '../../../src/resp/args.ts';
 import { InProcess } from './in-process.ts';
 
 type Words = (string | number)[];
@@ -21,17 +20,13 @@ function effectsOf(server: InProcess, ...words: Words): string[] {
 
 /** Returns a function that runs the maintenance that the shard's owner does between commands. */
 function upkeepOf(server: InProcess): () => void {
-  const { executor, reply } = server.parts();
+  const { executor } = server.parts();
   const maintenance = new ShardMaintenance({
-    ctx: executor.ctx,
-    time: executor.time,
-    latches: server.access.latches,
+    executor,
     headers: server.access.headers,
     owns: () => true,
     isAbandoned: () => false,
     process: server.access.process,
-    args: new Args(),
-    reply,
     uptimeMs: () => 0,
   });
   return () => {

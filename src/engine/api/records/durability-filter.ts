@@ -142,7 +142,7 @@ export class DurabilityFilter implements RecordWriter {
   replaces(ctx: Operation, command: CommandInfo): boolean {
     this.ctx = ctx;
     const { args, db } = ctx;
-    const ks = ctx.spaces[ctx.held[0]];
+    const ks = ctx.spaces[ctx.commandShards.ids[0]];
     const { otherDatabase } = command.spec;
     if (otherDatabase !== undefined) {
       const target = otherDatabase.number(args);

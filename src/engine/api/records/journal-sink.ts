@@ -60,7 +60,7 @@ export class JournalSink extends RecordSink {
   override takeCommand(ctx: Operation, command: CommandInfo): void {
     const { args, db } = ctx;
     if (ctx.rules?.hasNone && this.filter.replaces(ctx, command)) return;
-    const journal = this.journals[ctx.held[0]];
+    const journal = this.journals[ctx.commandShards.ids[0]];
     this.openJournal(ctx, journal);
     if (args.frameStart >= 0) {
       journal.verbatim(db, args.buf, args.frameStart, args.frameEnd);

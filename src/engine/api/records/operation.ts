@@ -1,9 +1,11 @@
 /**
  * The view of the running operation that CommandContext's components use. CommandContext implements it and documents
- * the members. It is valid only while the latches of the shards in `held` are held.
+ * the members. It is valid only while the latches of the shards in `commandShards` are held.
  */
+
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
 import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
 import type { DurabilityRules } from '../rules/durability-rules.ts';
@@ -12,8 +14,7 @@ import type { KeyChanges } from './key-changes.ts';
 export interface Operation {
   // ---- shards
   readonly spaces: readonly Keyspace[];
-  readonly held: Int32Array;
-  readonly heldCount: number;
+  readonly commandShards: ReadonlyShardList;
   readonly headerTimes: readonly Float64Array[];
   mayUse(shard: number): boolean;
   leads(shard: number): boolean;

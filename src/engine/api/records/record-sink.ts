@@ -50,7 +50,7 @@ export abstract class RecordSink {
 
   /** Records the running command verbatim. The command uses a single shard and is deterministic on replay. */
   takeCommand(ctx: Operation, command: CommandInfo): void {
-    writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
+    writeCommand(this.start(ctx, ctx.spaces[ctx.commandShards.ids[0]], ctx.db, ctx.args.count), command, ctx.args);
   }
 
   /** Records the value of entry `h`. */

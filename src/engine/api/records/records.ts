@@ -118,10 +118,10 @@ export class Records {
       if (this.isStreaming && this.stream!.wants()) this.stream!.takeCommand(ctx, command);
       return;
     }
-    const shard = ctx.held[0];
+    const shard = ctx.commandShards.ids[0];
     for (const sink of this.sinks) {
       if (!sink.wants(shard)) continue;
-      if (ctx.heldCount !== 1 || ctx.servesWaiter)
+      if (ctx.commandShards.count !== 1 || ctx.servesWaiter)
         throw new Error(`${command.fullName} changed data without naming its effects`);
       sink.takeCommand(ctx, command);
     }

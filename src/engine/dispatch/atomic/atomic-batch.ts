@@ -4,8 +4,7 @@
  *
  *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches if nothing was changed
  *
- * `ctx.held` lists the shards of the running command, and `latched` lists the shards of the whole batch. There is one
- * instance per thread.
+ * There is one instance per thread.
  *
  * Invariant 1: no latch is held until latchCollected returns DONE. After BUSY or GATE the caller collects the shards
  *              again (rule "wait without latches", rule "decide under the latch").
@@ -17,6 +16,8 @@
 
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { LatchSet } from '../../../storage/shard/latch-set.ts';
+import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
@@ -40,9 +41,7 @@ const NEWEST_MS = SHARD_F64.newestMs;
  * commands as one transaction.
  */
 export class AtomicBatch {
-  /** The latched shards, in the first `latchedCount` elements. */
-  readonly latched: Int32Array;
-  latchedCount = 0;
+  readonly latched: LatchSet;
   /** True if `runNested` rejected a write to a locked key. A script that can be undone then rolls back and waits. */
   hitLockedKey = false;
   /** The pub/sub messages that a transaction defers until its commit, or null if commits cannot fail. */
@@ -54,29 +53,30 @@ export class AtomicBatch {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly shards: number;
-  private readonly latchedSet = new ShardSet();
+  private readonly collected = new ShardSet();
+  private readonly wanted: ShardList;
 
   constructor(executor: Executor) {
     this.executor = executor;
     this.ctx = executor.ctx;
-    this.shards = executor.latching.latches.length;
-    this.latched = new Int32Array(this.shards);
+    this.shards = this.ctx.shards;
+    this.latched = executor.latched;
+    this.wanted = new ShardList(this.shards);
   }
 
   /** Begins a new batch. */
   beginCollecting(): void {
-    this.latchedSet.clear();
-    this.latchedCount = 0;
+    this.collected.clear();
   }
 
   /** Adds a shard to the batch. */
   collectShard(shard: number): void {
-    this.latchedSet.add(shard);
+    this.collected.add(shard);
   }
 
   /** Adds the shards that `markShards` has marked. */
   collectMarked(marks: ShardSet): void {
-    this.latchedSet.addAll(marks);
+    this.collected.addAll(marks);
   }
 
   /**
@@ -97,7 +97,7 @@ export class AtomicBatch {
       return;
     }
     if (executor.router.route(command, args, 0) < SEVERAL_SHARDS) return;
-    for (let i = 0; i < ctx.heldCount; i++) marks.add(ctx.held[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) marks.add(ctx.commandShards.ids[i]);
   }
 
   /**
@@ -105,28 +105,24 @@ export class AtomicBatch {
    * changed, and the caller must collect the shards again. For the other parameters, see `Executor.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor, ctx } = this;
-    const { latched, latchedSet } = this;
-    const count = latchedSet.writeTo(latched);
-    for (let i = 0; i < count; i++) ctx.held[i] = latched[i];
-    ctx.heldCount = count;
-    const result = executor.acquire(writes, gateBits, attempt);
+    const { executor, wanted } = this;
+    wanted.copySet(this.collected);
+    const result = executor.acquire(wanted, writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
-    for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.yieldToBlockedClients();
+    for (let i = 0; i < wanted.count; i++) if (this.isSettling(wanted.ids[i])) return executor.yieldToBlockedClients();
+    this.ctx.commandShards.copy(wanted);
     const now = executor.enterShards();
     if (executor.isAhead && executor.waitsForTime(writes, now)) {
-      executor.latching.release();
+      executor.latched.release();
       return BUSY;
     }
-    this.latchedCount = count;
     this.begin(reply, now);
     return DONE;
   }
 
-  /** Returns true if the shard is latched or, before `latchCollected`, if it has been collected. */
-  holds(shard: number): boolean {
-    return this.latchedSet.has(shard);
+  hasCollected(shard: number): boolean {
+    return this.collected.has(shard);
   }
 
   /**
@@ -140,7 +136,7 @@ export class AtomicBatch {
   private begin(reply: ReplyWriter, now: number): void {
     const { executor, ctx } = this;
     ctx.begin(ctx.args, reply, 0, now, false);
-    for (let i = 0; i < ctx.heldCount; i++) executor.touch(ctx.held[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) executor.touch(ctx.commandShards.ids[i]);
     this.changesBefore = ctx.counters[COUNTER.changes];
     reply.mustFinish = executor.mustFinish;
     ctx.isBatch = true;
@@ -170,7 +166,8 @@ export class AtomicBatch {
       reply.error(ERR.CROSS_REGION);
       return DONE;
     }
-    for (let i = 0; i < ctx.heldCount; i++) if (!this.latchedSet.has(ctx.held[i])) return NEEDS_LATCHES;
+    for (let i = 0; i < ctx.commandShards.count; i++)
+      if (!this.latched.has(ctx.commandShards.ids[i])) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
     // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
@@ -209,7 +206,7 @@ export class AtomicBatch {
    */
   private staysInRegion(command: Command): boolean {
     const { ctx } = this;
-    for (let i = 0; i < ctx.heldCount; i++) if (!ctx.mayUse(ctx.held[i])) return false;
+    for (let i = 0; i < ctx.commandShards.count; i++) if (!ctx.mayUse(ctx.commandShards.ids[i])) return false;
     return command.reach === REACH.keys || command.spec.keys.length > 0;
   }
 
@@ -218,17 +215,14 @@ export class AtomicBatch {
    * returns false and holds the same latches as before. Besides a busy latch, it fails if the batch's time is earlier
    * than the shard's time or ahead of the clock (rule "time per shard").
    */
-  tryLatchMore(shards: Int32Array, count: number): boolean {
-    const { latched, latchedSet } = this;
-    const before = this.latchedCount;
-    for (let i = 0; i < count; i++) {
-      const shard = shards[i];
-      if (latchedSet.has(shard)) continue;
-      if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);
-      latched[this.latchedCount++] = shard;
-      latchedSet.add(shard);
-      if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
-      if (this.isSettling(shard)) return this.releaseFrom(before);
+  tryLatchMore(wanted: ReadonlyShardList): boolean {
+    const { latched } = this;
+    const before = latched.shards.count;
+    for (let i = 0; i < wanted.count; i++) {
+      const shard = wanted.ids[i];
+      if (latched.has(shard)) continue;
+      if (!latched.tryAcquire(shard)) return this.releaseFrom(before);
+      if (!this.executor.time.canJoin(shard, this.ctx.nowMs) || this.isSettling(shard)) return this.releaseFrom(before);
     }
     // A script without keys has held no latch so far, so a replica may have connected or a pause may have started
     // (rule "decide under the latch").
@@ -238,21 +232,18 @@ export class AtomicBatch {
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged(this.gateBits)) return this.releaseFrom(before);
     if (before === 0) this.ctx.counters[COUNTER.latchHolds]++;
     const clock = this.executor.usageBits();
-    for (let i = before; i < this.latchedCount; i++) {
-      this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;
-      this.ctx.spaces[latched[i]].clock = clock;
-      this.ctx.listening |= this.ctx.headerWords[latched[i]][SHARD.interest];
-      this.executor.touch(latched[i]);
+    for (let i = before; i < latched.shards.count; i++) {
+      const shard = latched.shards.ids[i];
+      this.executor.f64s[shard][NEWEST_MS] = this.ctx.nowMs;
+      this.ctx.spaces[shard].clock = clock;
+      this.ctx.listening |= this.ctx.headerWords[shard][SHARD.interest];
+      this.executor.touch(shard);
     }
     return true;
   }
 
   private releaseFrom(before: number): false {
-    while (this.latchedCount > before) {
-      const shard = this.latched[--this.latchedCount];
-      this.latchedSet.delete(shard);
-      this.executor.latching.latches[shard].release();
-    }
+    this.latched.release(before);
     return false;
   }
 
@@ -262,7 +253,8 @@ export class AtomicBatch {
    */
   end(reply: ReplyWriter, command: Command, mark: number): boolean {
     const { executor } = this;
-    this.holdAllLatched();
+    // The shards of the EXEC or script itself are those of all its commands.
+    this.ctx.commandShards.copy(this.latched.shards);
     const journalled = executor.publish();
     if (journalled) executor.batch.wrote = true;
     if (journalled) executor.batch.replies?.markWrite(command);
@@ -276,7 +268,7 @@ export class AtomicBatch {
   /** Ends a batch whose changes were undone and that will not be retried. */
   abandon(): void {
     const { ctx } = this;
-    this.holdAllLatched();
+    ctx.commandShards.copy(this.latched.shards);
     // An undone FLUSHALL or SWAPDB may have marked blocked clients as ready. Recheck their keys before releasing the
     // latches.
     if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
@@ -288,12 +280,6 @@ export class AtomicBatch {
     this.ctx.isBatch = false;
     this.ctx.mayBlock = true;
     this.executor.versioned.readView = null;
-    this.releaseFrom(0);
-  }
-
-  private holdAllLatched(): void {
-    const { ctx } = this;
-    for (let i = 0; i < this.latchedCount; i++) ctx.held[i] = this.latched[i];
-    ctx.heldCount = this.latchedCount;
+    this.latched.release();
   }
 }

@@ -1,8 +1,10 @@
 /** Rolls back an atomic batch while it still holds its latches: restores the shards and discards the staged records. */
+
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
+import type { LatchSet } from '../../../storage/shard/latch-set.ts';
+import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { AtomicBatch } from './atomic-batch.ts';
 
 /**
  * Keeps an undo log for each latched shard of an AtomicBatch. After `begin`, the caller must call `keep` or `undo`
@@ -10,7 +12,7 @@ import type { AtomicBatch } from './atomic-batch.ts';
  */
 export class BatchUndo {
   private readonly ctx: CommandContext;
-  private readonly batch: AtomicBatch;
+  private readonly latched: ReadonlyShardList;
   private readonly logs: readonly UndoLog[];
   private readonly oldRoots: readonly Int32Array[];
   /**
@@ -20,9 +22,9 @@ export class BatchUndo {
   private expiredKeys = 0;
   private expiredFields = 0;
 
-  constructor(ctx: CommandContext, batch: AtomicBatch) {
+  constructor(ctx: CommandContext, { shards }: Pick<LatchSet, 'shards'>) {
     this.ctx = ctx;
-    this.batch = batch;
+    this.latched = shards;
     this.logs = ctx.spaces.map((ks) => new UndoLog(ks.arena));
     this.oldRoots = ctx.spaces.map((ks) => new Int32Array(ks.roots.length));
   }
@@ -30,7 +32,7 @@ export class BatchUndo {
   /** The private memory that the undo logs of the latched shards use. */
   get bytes(): number {
     let bytes = 0;
-    for (let i = 0; i < this.batch.latchedCount; i++) bytes += this.logs[this.batch.latched[i]].bytes;
+    for (let i = 0; i < this.latched.count; i++) bytes += this.logs[this.latched.ids[i]].bytes;
     return bytes;
   }
 
@@ -39,7 +41,7 @@ export class BatchUndo {
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
     this.expiredFields = this.ctx.counters[COUNTER.expiredFields];
     this.ctx.scripting?.store.beginUndoable();
-    for (let i = 0; i < this.batch.latchedCount; i++) this.capture(this.batch.latched[i]);
+    for (let i = 0; i < this.latched.count; i++) this.capture(this.latched.ids[i]);
   }
 
   /** Starts undo logging for one shard. Call it for each shard that the batch latches after `begin`. */
@@ -53,8 +55,8 @@ export class BatchUndo {
   /** Makes the changes permanent. */
   keep(): void {
     this.ctx.scripting?.store.keepDefinitions();
-    for (let i = 0; i < this.batch.latchedCount; i++) {
-      const shard = this.batch.latched[i];
+    for (let i = 0; i < this.latched.count; i++) {
+      const shard = this.latched.ids[i];
       this.logs[shard].keep();
       this.ctx.spaces[shard].sizes.keep();
       this.ctx.spaces[shard].index?.keep();
@@ -63,9 +65,9 @@ export class BatchUndo {
 
   /** Restores the latched shards to their state at the start of undo logging, and discards the staged records. */
   undo(): void {
-    const { batch, ctx } = this;
-    for (let i = 0; i < batch.latchedCount; i++) {
-      const shard = batch.latched[i];
+    const { latched, ctx } = this;
+    for (let i = 0; i < latched.count; i++) {
+      const shard = latched.ids[i];
       this.logs[shard].undo();
       ctx.spaces[shard].roots.set(this.oldRoots[shard]);
       ctx.spaces[shard].sizes.undo();

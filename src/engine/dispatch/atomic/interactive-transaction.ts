@@ -53,7 +53,7 @@ export class InteractiveTransaction implements OpenTransaction {
 
   constructor(deps: InteractiveTransactionDeps) {
     this.deps = deps;
-    this.undo = new BatchUndo(deps.executor.ctx, deps.atomicBatch);
+    this.undo = new BatchUndo(deps.executor.ctx, deps.executor.latched);
     this.reply.resp = 3;
   }
 

@@ -18,6 +18,7 @@ import type { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import { ALLOWED, findDryRunDenial } from '../../api/session/permission.ts';
@@ -161,7 +162,7 @@ export class Scripts implements ScriptHost {
     this.calls = parts.calls;
     this.scriptCalls = new ScriptCalls(parts.calls, parts.server);
     this.recentKeys = new RecentKeys(parts.executor.router);
-    this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
+    this.batchUndo = new BatchUndo(parts.executor.ctx, parts.executor.latched);
   }
 
   /** Works like Transactions.run for a script command. */
@@ -193,7 +194,7 @@ export class Scripts implements ScriptHost {
       atomicBatch.releaseLatches();
       return DONE;
     }
-    const hasAllLatches = atomicBatch.latchedCount === ctx.spaces.length;
+    const hasAllLatches = executor.latched.shards.count === ctx.shards;
     this.undoable = !hasAllLatches || mayMeetLock;
     atomicBatch.hitLockedKey = false;
     if (this.undoable) this.batchUndo.begin();
@@ -261,7 +262,7 @@ export class Scripts implements ScriptHost {
     let isWide = false;
     for (let i = 0; i < keys && collected < shards && !isWide; i++) {
       const shard = this.recentKeys.locate(args, FIRST_KEY + i);
-      if (shard < 0 || atomicBatch.holds(shard)) continue;
+      if (shard < 0 || atomicBatch.hasCollected(shard)) continue;
       atomicBatch.collectShard(shard);
       collected++;
       isWide = mayWrite && collected * collected >= 2 * shards;
@@ -484,7 +485,7 @@ export class Scripts implements ScriptHost {
     const { pinned } = executor.large;
     let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
     if (outcome === NEEDS_LATCHES) {
-      if (!this.latchMore(ctx.held, ctx.heldCount)) return false;
+      if (!this.latchMore(ctx.commandShards)) return false;
       outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
     }
@@ -494,16 +495,12 @@ export class Scripts implements ScriptHost {
     return true;
   }
 
-  private latchMore(shards: Int32Array, count: number): boolean {
-    const { atomicBatch } = this;
-    const before = atomicBatch.latchedCount;
-    if (!atomicBatch.tryLatchMore(shards, count)) return false;
-    for (let i = before; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
+  private latchMore(wanted: ReadonlyShardList): boolean {
+    const { shards } = this.executor.latched;
+    const before = shards.count;
+    if (!this.atomicBatch.tryLatchMore(wanted)) return false;
+    for (let i = before; this.undoable && i < shards.count; i++) this.batchUndo.capture(shards.ids[i]);
     return true;
-  }
-
-  private latchShard(shard: number): boolean {
-    return this.atomicBatch.holds(shard) || this.latchMore(Int32Array.of(shard), 1) || this.startAgain();
   }
 
   private refuseByPlacement(command: Command, args: Args): string | null {
@@ -513,7 +510,12 @@ export class Scripts implements ScriptHost {
       : ctx.placement.checkScriptCall(this.session!, command, args);
   }
 
-  private readonly latchForPlacement = (shard: number): boolean => this.latchShard(shard);
+  private readonly latchForPlacement = (shard: number): boolean => {
+    if (this.executor.latched.has(shard)) return true;
+    const wanted = new ShardList(1);
+    wanted.setOne(shard);
+    return this.latchMore(wanted) || this.startAgain();
+  };
 
   private startAgain(): false {
     this.restart = true;
@@ -610,10 +612,6 @@ export class Scripts implements ScriptHost {
   }
 
   // ---- undo
-
-  private capture(shard: number): void {
-    if (this.undoable) this.batchUndo.capture(shard);
-  }
 
   /** Adds the script to `undeclared`, so that it starts with all latches from now on. */
   private remember(name: string): void {

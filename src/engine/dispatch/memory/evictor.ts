@@ -99,7 +99,7 @@ export class Evictor implements ShardLimits {
   private byRule: readonly Eviction[] = [];
   private rules: MemoryRules | null = null;
   /** The shard whose latch is held, or -1. */
-  private latched = -1;
+  private entered = -1;
 
   /** `recordMs` is called with the duration of each eviction cycle. */
   constructor(executor: Executor, uptimeMs: () => number, recordMs: (ms: number) => void) {
@@ -269,35 +269,25 @@ export class Evictor implements ShardLimits {
   // ---- latches
 
   private enter(shard: number): boolean {
-    if (this.latched === shard) return true;
+    if (this.entered === shard) return true;
     this.leave();
     const { ctx, executor } = this;
-    const latch = executor.latching.latches[shard];
-    if (!latch.tryAcquire()) return false;
+    if (!executor.latching.tryShard(shard)) return false;
     // Blocked clients must be served first.
-    if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0) {
-      latch.release();
-      return false;
+    if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) === 0) {
+      ctx.beginBackground(0, executor.enterShards(), false);
+      // Stop if the memory rules changed, because the new rules may protect the sampled keys.
+      if (ctx.memoryRules === this.rules) this.entered = shard;
     }
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
-    ctx.begin(ctx.args, ctx.reply, 0, executor.enterShards(), true);
-    // Stop if the memory rules changed, because the new rules may protect the sampled keys.
-    if (ctx.memoryRules !== this.rules) {
-      latch.release();
-      return false;
-    }
-    ctx.writes = false;
-    this.latched = shard;
-    return true;
+    if (this.entered < 0) executor.latched.release();
+    return this.entered >= 0;
   }
 
   private leave(): void {
-    if (this.latched < 0) return;
-    this.ctx.stageEffects(null);
-    this.executor.publish();
-    this.executor.latching.latches[this.latched].release();
-    this.latched = -1;
+    if (this.entered < 0) return;
+    this.executor.publishBackground();
+    this.executor.latched.release();
+    this.entered = -1;
   }
 
   // ---- freeing

@@ -14,7 +14,7 @@ import { type CopyOwner, OldCopies } from './old-copies.ts';
 const BLOCKS_PER_STEP = 64;
 
 function servedShards(ctx: Operation): number[] {
-  return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
+  return Array.from(ctx.commandShards).filter((shard) => ctx.mayUse(shard));
 }
 
 /** Opens and tracks the views of one thread's clients (CLIENT SNAPSHOT ON and AT). */

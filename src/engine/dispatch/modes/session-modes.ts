@@ -91,7 +91,7 @@ export class SessionModes {
       return DONE;
     }
     atomicBatch.beginCollecting();
-    for (let i = 0; i < ctx.heldCount; i++) atomicBatch.collectShard(ctx.held[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) atomicBatch.collectShard(ctx.commandShards.ids[i]);
     this.begin(session, command, args);
     const outcome = this.latchCollected(reply, command.isWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
@@ -171,8 +171,7 @@ export class SessionModes {
    * did not make (rule "durable before visible").
    */
   private showAllChanges(): void {
-    const { latched, latchedCount } = this.atomicBatch;
-    for (let i = 0; i < latchedCount; i++) this.executor.batch.touch(latched[i]);
+    for (const shard of this.executor.latched.shards) this.executor.batch.touch(shard);
   }
 
   private answerOnce(resp: number): Buffer | string | null {
@@ -270,7 +269,7 @@ export class SessionModes {
         const shard = router.locateAhead(args, arg);
         args.located = 0;
         // Skip a key that is too long: its command has no latches and will fail.
-        if (shard < 0 || !this.atomicBatch.holds(shard)) continue;
+        if (shard < 0 || !this.executor.latched.has(shard)) continue;
         if (!visit(shard, db, args.keyHash, args.buf.subarray(args.starts[arg], args.ends[arg]), isWritten))
           return false;
       }

@@ -85,11 +85,11 @@ export class VersionedCommands {
   private markKeys(keys: number): void {
     const { ctx } = this;
     const { shards } = this.versions;
-    if (keys <= 0) for (let i = 0; i < ctx.heldCount; i++) shards[ctx.held[i]].markAllKeys();
+    if (keys <= 0) for (const shard of ctx.commandShards) shards[shard].markAllKeys();
     for (let i = 0; i < keys; i++) {
       const arg = this.executor.router.keyArgs[i];
       // The command of a blocked client runs with only some of its shards.
-      if (ctx.holds(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].markKey(ctx.hashes[arg]);
+      if (ctx.commandShards.has(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].markKey(ctx.hashes[arg]);
     }
   }
 
@@ -99,7 +99,7 @@ export class VersionedCommands {
     const entries: HistoryEntry[] = [];
     for (let i = 0; i < keys; i++) {
       const arg = this.executor.router.keyArgs[i];
-      if (!ctx.holds(ctx.shardOfArg[arg])) continue;
+      if (!ctx.commandShards.has(ctx.shardOfArg[arg])) continue;
       const ks = ctx.spaces[ctx.shardOfArg[arg]];
       const other = otherDatabase?.key === arg ? otherDatabase.number(args) : -1;
       for (const db of other >= 0 && other < ks.databases ? [ctx.db, other] : [ctx.db]) {
@@ -147,7 +147,7 @@ export class VersionedCommands {
     } finally {
       ctx.readView = null;
       ctx.nowMs = nowMs;
-      ctx.ks = ctx.spaces[ctx.held[0]];
+      ctx.ks = ctx.spaces[ctx.commandShards.ids[0]];
     }
   }
 }

@@ -26,7 +26,7 @@ export function recordWaits(
   const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
   // The second database of MOVE and COPY can have a rule of its own.
   if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
-    for (let i = 0; i < ctx.heldCount; i++) waits[ctx.held[i]] = 1;
+    for (const shard of ctx.commandShards) waits[shard] = 1;
     return;
   }
   for (let i = 0; i < keys; i++) {

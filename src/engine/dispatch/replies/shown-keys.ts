@@ -54,9 +54,9 @@ export class ShownKeys {
     const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
     for (let i = 0; i < keys; i++) this.markKey(router.keyArgs[i], changes, hasChanged);
     if (keys > 0) return;
-    for (let i = 0; i < ctx.heldCount; i++) {
-      if (hasChanged) changes.addAll(ctx.held[i]);
-      this.batch.mark(ctx.held[i], HEAD);
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      if (hasChanged) changes.addAll(ctx.commandShards.ids[i]);
+      this.batch.mark(ctx.commandShards.ids[i], HEAD);
     }
   }
 

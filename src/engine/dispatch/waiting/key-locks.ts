@@ -62,6 +62,6 @@ export class KeyLocks {
 
   isLocked(buf: Buffer, start: number, end: number): boolean {
     const shard = this.ctx.shardOfKey(buf, start, end);
-    return this.ctx.holds(shard) && this.tables[shard].isLocked(buf, start, end);
+    return this.ctx.commandShards.has(shard) && this.tables[shard].isLocked(buf, start, end);
   }
 }

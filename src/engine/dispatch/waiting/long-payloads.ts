@@ -12,7 +12,7 @@ import type { Args } from '../../../resp/args.ts';
 import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { hasPayloadForm } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import type { Command } from '../../api/command.ts';
-import { BUSY, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
 import type { Executor } from '../executor.ts';
 
 /** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
@@ -23,7 +23,7 @@ export function hasLongPayload({ payloadArg, spec }: Command, args: Args): boole
 
 /** Starts to build the value of the payload. The command must be routed and own its arguments. */
 export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, args: Args): PayloadBuild {
-  const shard = ctx.held[0];
+  const shard = ctx.commandShards.ids[0];
   const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
   const ks = ctx.spaces[shard];
   const source = spec.payloadSource?.(args);
@@ -31,18 +31,29 @@ export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, arg
 }
 
 /**
- * Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next
- * event loop iteration.
+ * Builds the value in steps, each under the latch of its shard, so that other clients need not wait for the whole
+ * build. Calls `shouldContinue` after each step. Returns DONE, BUSY (this thread will be woken), or GATE if
+ * `shouldContinue` returned false.
  */
-export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): ExecutionResult {
-  if (!executor.latching.acquireWaiting(priority)) return BUSY;
-  try {
-    build.step();
-  } catch (error) {
-    executor.poison(error);
+export function continueBuild(
+  executor: Executor,
+  build: PayloadBuild,
+  priority: boolean,
+  shouldContinue: () => boolean,
+): ExecutionResult {
+  const { commandShards } = executor.ctx;
+  for (; !build.isDone; priority = false) {
+    commandShards.setOne(build.ks.shard);
+    if (!executor.latching.acquireWaiting(commandShards, priority)) return BUSY;
+    try {
+      build.step();
+    } catch (error) {
+      executor.poison(error);
+    }
+    executor.latched.release();
+    if (!shouldContinue()) return GATE;
   }
-  executor.latching.release();
-  return GATE;
+  return DONE;
 }
 
 /**

@@ -25,6 +25,7 @@
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../../../storage/keyspace/entry.ts';
+import type { LatchSet } from '../../../storage/shard/latch-set.ts';
 import { INTEREST, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
 import {
   REQUEST_OPTION,
@@ -76,12 +77,7 @@ export class ReadyKeys {
   private readonly readyEntries: number[] = [];
   private head = 0;
   private serving = false;
-  /**
-   * A flag for each shard: 1 if it is latched, either by the command or for a blocked client. Shards latched for
-   * blocked clients are also listed in `extra`.
-   */
-  private readonly latched: Uint8Array;
-  private readonly extra: number[] = [];
+  private readonly latched: LatchSet;
   /**
    * The ready keys (shard and entry) whose next client needs a busy latch. `needed` flags the shards to latch for them.
    */
@@ -128,7 +124,7 @@ export class ReadyKeys {
     this.uptimeMs = parts.uptimeMs;
     this.nowMs = parts.nowMs;
     this.shards = parts.queues.length;
-    this.latched = new Uint8Array(this.shards);
+    this.latched = parts.executor.latched;
     this.needed = new Uint8Array(this.shards);
     this.settling = new Uint8Array(this.shards);
   }
@@ -181,17 +177,15 @@ export class ReadyKeys {
 
   // ---- serving
 
-  /**
-   * Serves the clients of all ready keys, under the latches held by the context `by`, which has published its effects.
-   */
-  serve(by: CommandContext): void {
+  /** Serves the clients of all ready keys, under the latches of the operation that has just published its effects. */
+  serve(): void {
     const { executor } = this;
     if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
     // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
     // served.
     executor.clockMs = this.nowMs();
-    for (let i = 0; i < by.heldCount; i++) this.latched[by.held[i]] = 1;
+    const latchedBefore = this.latched.shards.count;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
       const nowMs = executor.time.advance(this.readyShards[at], executor.clockMs);
@@ -199,8 +193,7 @@ export class ReadyKeys {
     }
     this.head = this.readyShards.length = this.readyEntries.length = 0;
     this.updateSettling();
-    this.releaseFrom(0);
-    for (let shard = 0; shard < this.shards; shard++) this.latched[shard] = 0;
+    this.latched.release(latchedBefore);
     this.serving = false;
   }
 
@@ -234,13 +227,10 @@ export class ReadyKeys {
     const db = queues.databaseOf(entry);
     const h = queues.table.keyOf(entry, db);
     if (h === 0) return;
-    ctx.held[0] = shard;
-    ctx.heldCount = 1;
-    ctx.begin(this.args, this.reply, db, nowMs, true);
-    ctx.writes = false;
+    ctx.commandShards.setOne(shard);
+    ctx.beginBackground(db, nowMs, false);
     removeExpiredKey(ctx, queues.table.ks, db, h);
-    ctx.stageEffects(null);
-    executor.publish();
+    executor.publishBackground();
   }
 
   private serveWaiter(shard: number, waiter: number): number {
@@ -256,8 +246,7 @@ export class ReadyKeys {
     queues.loadArgs(request, args);
     executor.router.route(command, args, who.db);
     const refusal = command.isWrite && !ctx.leads(shard) ? ROLE_CHANGED : this.refuse(command);
-    if (refusal !== null) this.ctx.held[0] = shard;
-    if (refusal !== null) this.ctx.heldCount = 1;
+    if (refusal !== null) ctx.commandShards.setOne(shard);
     else if (!this.latchFor(command)) return UNSETTLED;
     this.begin();
     reply.rewind(0);
@@ -266,7 +255,8 @@ export class ReadyKeys {
     const isReady = command.spec.isReady;
     const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);
     if (refusal === null && !waitsForTime && isReady !== undefined && !isReady(ctx, args)) {
-      this.publishExpired();
+      // `isReady` may have removed expired keys.
+      executor.publishBackground();
       return SKIPPED;
     }
     if (!this.clients.claim(who.claimIndex, who.ticket)) {
@@ -277,11 +267,11 @@ export class ReadyKeys {
     const mustWait =
       waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
     if (refusal !== null) reply.error(refusal);
-    else if (mustWait) this.publishExpired();
+    else if (mustWait) executor.publishBackground();
     else this.run(command);
     const ranMs = this.uptimeMs() - began;
     const own: number[] = [];
-    for (let i = 0; i < ctx.heldCount; i++) own.push(ctx.held[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) own.push(ctx.commandShards.ids[i]);
     const isGone = queues.drop(request, WAITERS_PER_STEP);
     this.outgoing.push({
       worker: who.worker,
@@ -310,48 +300,29 @@ export class ReadyKeys {
   }
 
   /**
-   * Removes the unlatched shards from `ctx.held`, or tries to latch them if the command needs all its keys. If a latch
-   * is busy, flags the command's shards in `needed` and returns false.
+   * Removes the unlatched shards from the command's shards, or tries to latch them if the command needs all its keys.
+   * If a latch is busy, flags the command's shards in `needed` and returns false.
    */
   private latchFor(command: Command): boolean {
-    const { ctx, executor, latched, extra } = this;
-    const before = extra.length;
+    const { executor, latched } = this;
+    const { commandShards } = this.ctx;
+    const before = latched.shards.count;
     let count = 0;
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const shard = ctx.held[i];
-      if (latched[shard] === 0) {
+    for (let i = 0; i < commandShards.count; i++) {
+      const shard = commandShards.ids[i];
+      if (!latched.has(shard)) {
         if (command.spec.needsAllKeys !== true) continue;
-        if (!this.tryLatch(shard)) {
-          this.releaseFrom(before);
-          for (let k = 0; k < ctx.heldCount; k++) this.needed[ctx.held[k]] = 1;
+        if (!latched.tryAcquire(shard, TRY_MICROS) || this.isSettling(shard)) {
+          latched.release(before);
+          for (const one of commandShards) this.needed[one] = 1;
           return false;
         }
         executor.batch.touch(shard);
       }
-      ctx.held[count++] = shard;
+      commandShards.ids[count++] = shard;
     }
-    ctx.heldCount = count;
+    commandShards.count = count;
     return true;
-  }
-
-  private tryLatch(shard: number): boolean {
-    const latch = this.executor.latching.latches[shard];
-    if (!latch.acquireSpin(TRY_MICROS)) return false;
-    if (this.isSettling(shard)) {
-      latch.release();
-      return false;
-    }
-    this.latched[shard] = 1;
-    this.extra.push(shard);
-    return true;
-  }
-
-  private releaseFrom(before: number): void {
-    while (this.extra.length > before) {
-      const shard = this.extra.pop()!;
-      this.latched[shard] = 0;
-      this.executor.latching.latches[shard].release();
-    }
   }
 
   /** Begins the client's command. Its time is not before that of its shards (rule "time per shard"). */
@@ -361,12 +332,6 @@ export class ReadyKeys {
     // `isReady` only reads.
     ctx.writes = false;
     ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
-  }
-
-  /** Publishes the removal of expired keys that `isReady` may have caused. */
-  private publishExpired(): void {
-    this.ctx.stageEffects(null);
-    this.executor.publish();
   }
 
   private run(command: Command): void {
@@ -386,7 +351,7 @@ export class ReadyKeys {
   private updateSettling(): void {
     const { unsettledShards, settling, ctx } = this;
     for (let shard = 0; shard < this.shards; shard++) {
-      if (this.latched[shard] === 0) continue;
+      if (!this.latched.has(shard)) continue;
       const is = unsettledShards.includes(shard) ? 1 : 0;
       if (is === settling[shard]) continue;
       settling[shard] = is;
@@ -408,24 +373,20 @@ export class ReadyKeys {
    */
   settle(mayPrioritize: boolean): boolean {
     const { ctx, executor, needed, settling } = this;
-    let count = 0;
-    for (let shard = 0; shard < this.shards; shard++) {
-      if (needed[shard] !== 0 || settling[shard] !== 0) ctx.held[count++] = shard;
-    }
-    ctx.heldCount = count;
-    if (!executor.latching.acquireWaiting(mayPrioritize && ++this.attempts > ATTEMPTS_BEFORE_PRIORITY)) return false;
+    ctx.commandShards.select((shard) => needed[shard] !== 0 || settling[shard] !== 0);
+    const priority = mayPrioritize && ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+    if (!executor.latching.acquireWaiting(ctx.commandShards, priority)) return false;
     this.attempts = 0;
-    const held = ctx.held.slice(0, count);
-    for (const shard of held) executor.batch.touch(shard);
+    for (const shard of ctx.commandShards) executor.batch.touch(shard);
     executor.clockMs = this.nowMs();
-    ctx.begin(this.args, this.reply, 0, executor.enterShards(), true);
+    ctx.beginBackground(0, executor.enterShards(), false);
     this.readyShards.push(...this.unsettledShards);
     this.readyEntries.push(...this.unsettledEntries);
     this.unsettledShards = [];
     this.unsettledEntries = [];
     needed.fill(0);
-    this.serve(ctx);
-    for (const shard of held) executor.latching.latches[shard].release();
+    this.serve();
+    this.latched.release();
     return !this.isUnsettled;
   }
 }

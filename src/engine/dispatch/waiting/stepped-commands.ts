@@ -78,18 +78,17 @@ export class StepRun {
   private latchedStep(db: number, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, command } = this;
     const { ctx } = executor;
-    ctx.held[0] = this.shard;
-    ctx.heldCount = 1;
+    ctx.commandShards.setOne(this.shard);
     if (command.spec.sharesSteps) {
-      const shared = executor.acquireShared(gateBits, attempt);
+      const shared = executor.acquireShared(ctx.commandShards, gateBits, attempt);
       if (shared === GATE || (shared === DONE && this.sharedStep(db))) return shared;
     }
-    const acquired = executor.acquire(command.isWrite, gateBits, attempt);
+    const acquired = executor.acquire(ctx.commandShards, command.isWrite, gateBits, attempt);
     if (acquired !== DONE) return acquired;
     const result = executor.beginExclusive(command, this.args, ctx.reply, db, true);
     ctx.writes = command.isWrite;
     if (result === DONE) this.runOperation();
-    executor.latching.release();
+    executor.latched.release();
     return result;
   }
 
@@ -97,9 +96,8 @@ export class StepRun {
    * Runs a step under the shared latch, then releases the latch. Returns false if the step needs an exclusive latch.
    */
   private sharedStep(db: number): boolean {
-    const { ctx, latching, sharedReads } = this.executor;
+    const { ctx, latched, sharedReads } = this.executor;
     const { arena } = ctx.spaces[this.shard];
-    const latch = latching.latches[this.shard];
     try {
       if (!sharedReads.begin(this.args, ctx.reply, db, true)) return false;
       arena.isReadOnly = true;
@@ -107,13 +105,13 @@ export class StepRun {
       return true;
     } finally {
       arena.isReadOnly = false;
-      latch.release();
+      latched.release();
     }
   }
 
   private runOperation(): void {
     const { executor } = this;
-    if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(executor.ctx, true);
+    if (ASSERTS_LATCHES) executor.latched.assertMayRun(executor.ctx.commandShards, true);
     const { arena, index } = executor.ctx.spaces[this.shard];
     const [before, indexBefore] = [arena.mutations, index?.arena.mutations];
     try {
@@ -122,11 +120,9 @@ export class StepRun {
       // A CommandError after an index change is safe: a step may bring an index up to date and then reject its command.
       const isIndexTorn = index?.arena.mutations !== indexBefore && !(error instanceof CommandError);
       if (arena.mutations !== before || isIndexTorn) executor.poison(error);
-      executor.latching.release();
+      executor.latched.release();
       throw error;
     }
-    if (!this.command.isWrite) return;
-    executor.ctx.stageEffects(null);
-    executor.publish();
+    if (this.command.isWrite) executor.publishBackground();
   }
 }

@@ -46,11 +46,11 @@ export class SteppedCopies {
         if (attempt.priority) executor.latching.leavePriority();
         return BUSY;
       }
-      const acquired = executor.acquire(true, gateBits, attempt);
+      const acquired = executor.acquire(executor.ctx.commandShards, true, gateBits, attempt);
       if (acquired !== DONE) return acquired;
       if (!needsSteps(executor.ctx, call))
         return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
-      executor.latching.release();
+      executor.latched.release();
       if (!attempt.waits) return GATE;
       const restarts = this.starts.get(call) ?? 0;
       const hasTurn = this.requestTurn();

@@ -124,7 +124,7 @@ export class CopyRun {
     const later = waitingAttempt(false);
     let outcome: ExecutionResult | typeof MORE = MORE;
     for (let attempt = first; outcome === MORE && !this.parts?.isBehind; attempt = later) {
-      outcome = executor.acquire(true, gateBits, attempt);
+      outcome = executor.acquire(this.ctx.commandShards, true, gateBits, attempt);
       if (outcome === DONE) outcome = this.step();
       if (uptimeMs() >= endMs) break;
     }
@@ -154,7 +154,7 @@ export class CopyRun {
     } catch (error) {
       return executor.poison(error);
     }
-    executor.latching.release();
+    executor.latched.release();
     return outcome;
   }
 
@@ -225,7 +225,7 @@ export class CopyRun {
       stepsResult: build === null ? undefined : copy,
     });
     this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
-    executor.latching.release();
+    executor.latched.release();
     return DONE;
   }
 

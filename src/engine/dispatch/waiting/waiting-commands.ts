@@ -276,7 +276,7 @@ export class WaitingCommands {
     evictor.ensureCapacityFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
-    if (ASSERTS_LATCHES) executor.latching.assertions.holdsNone('after an attempt of a waiting command');
+    if (ASSERTS_LATCHES) executor.latched.assertNone('after an attempt of a waiting command');
     reply.resp = resp;
     reply.max = max;
     if (typeof outcome === 'string') {
@@ -442,7 +442,7 @@ export class WaitingCommands {
     const attempt = waitingAttempt(priority, confirm, item.build);
     const outcome = item.build.isDone
       ? executor.execute(item.command, item.args, reply, item.db, item.noTouch, bits, attempt)
-      : continueBuild(executor, item.build, priority);
+      : continueBuild(executor, item.build, priority, () => false);
     if (outcome === GATE) this.endSlice(item);
     return outcome;
   }

@@ -152,13 +152,9 @@ export class SlotGate {
    * queued, and sends most ASK replies without waiting.
    */
   private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
-    const { ctx, latching } = this.executor;
-    const latch = latching.latches[this.keys.shard];
-    if (!latch.acquireSpin(SPIN_MICROS)) return CONFIRM;
-    ctx.held[0] = this.keys.shard;
-    ctx.heldCount = 1;
+    if (!this.executor.latching.tryShard(this.keys.shard, SPIN_MICROS)) return CONFIRM;
     const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
-    latch.release();
+    this.executor.latched.release();
     return typeof verdict === 'string' ? verdict : CONFIRM;
   }
 

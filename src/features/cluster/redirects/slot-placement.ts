@@ -53,7 +53,7 @@ export class SlotPlacement extends Placement {
     // Locate the keys again: if a script is being restarted, its commands have overwritten `gate.keys`.
     gate.keys.locate(session, command, args);
     // If that latch is not held, the request accesses no key: it names only channels, or it fails.
-    if (!executor.ctx.holds(gate.keys.shard)) return RUN;
+    if (!executor.latched.has(gate.keys.shard)) return RUN;
     return gate.admitKeys(session, command, args, executor.enterShards());
   }
 

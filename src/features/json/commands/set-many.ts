@@ -67,7 +67,7 @@ export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     change.plan?.cleanUp();
   }
   // Across several shards, write one record per shard. With a single shard, the command is journaled unchanged.
-  if (ctx.heldCount > 1 && ctx.dirty > 0) for (let i = 0; i < ctx.heldCount; i++) recordShard(ctx, args, ctx.held[i]);
+  if (ctx.isCrossShard && ctx.dirty > 0) for (const shard of ctx.commandShards) recordShard(ctx, args, shard);
   reply.ok();
 }
 
@@ -148,7 +148,7 @@ function reserveAll(ctx: CommandContext, changes: readonly KeyChange[]): void {
     if (plan === null) need.add(ctx.args.length(args[0]) + ENTRY_BYTES);
     else plan.addNeed(need);
   }
-  for (let i = 0; i < ctx.heldCount; i++) reserveMemory(ctx.spaceOf(ctx.held[i]), needs[ctx.held[i]]);
+  for (const shard of ctx.commandShards) reserveMemory(ctx.spaceOf(shard), needs[shard]);
 }
 
 /** Journals a JSON.MSET that contains only the keys of this shard (rule "closed records"). */

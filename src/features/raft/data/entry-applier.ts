@@ -14,11 +14,12 @@ import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { ShardList } from '../../../storage/shard/shard-list.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
@@ -41,6 +42,7 @@ export class EntryApplier {
   /** The parts of values whose end records are still to come, by shard. */
   private readonly collectors = new Map<number, PartCollector>();
   private readonly pipeline: PipelineReader;
+  private readonly wanted: ShardList;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
   private readonly onBadRecord: (error: BadEntryError) => void;
@@ -55,6 +57,7 @@ export class EntryApplier {
     const { ctx, commands } = executor;
     this.executor = executor;
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
+    this.wanted = new ShardList(ctx.shards);
     this.applier = new RecordApplier(executor, FROM_LOG);
     ctx.mayBlock = false;
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -62,11 +65,11 @@ export class EntryApplier {
 
   /**
    * Deserializes the values of a log entry's large RESTORE records in advance, so that `apply` holds its latches only
-   * briefly. Returns the result of RecordApplier.buildAhead. The caller must eventually call `endEntry`.
+   * briefly. Returns the result of `continueBuild`. The caller must eventually call `endEntry`.
    */
   prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
     for (const build of (this.builds ??= this.findBuilds(entry, shards)).values()) {
-      const outcome = this.applier.buildAhead(build, priority, mayGoOn);
+      const outcome = continueBuild(this.executor, build, priority, mayGoOn);
       if (outcome !== DONE) return outcome;
     }
     return DONE;
@@ -130,18 +133,20 @@ export class EntryApplier {
     const { ctx, latching } = executor;
     const parts = this.partsOf(entry)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
     if (parts === undefined) return true;
-    this.hold(parts);
-    if (!latching.acquireWaiting(priority)) return false;
+    this.wanted.count = 0;
+    for (const { shard } of parts) this.wanted.add(shard);
+    if (!latching.acquireWaiting(this.wanted, priority)) return false;
+    ctx.commandShards.copy(this.wanted);
     ctx.loadedMs = this.enterShards(timeOfEntry(entry), shards, nowMs);
     ctx.begin(ctx.args, this.reply, 0, 0, false);
     try {
       for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
     } catch (error) {
       // After any other error the latches remain held (rule "half a change ends the process").
-      if (error instanceof BadEntryError) this.release(parts);
+      if (error instanceof BadEntryError) this.release();
       throw error;
     }
-    this.release(parts);
+    this.release();
     return true;
   }
 
@@ -157,8 +162,8 @@ export class EntryApplier {
     executor.clockMs = nowMs;
     const shardsMs = executor.enterShards();
     const entryMs = Math.min(leaderMs, executor.clockMs + offsetMs);
-    for (let i = 0; i < ctx.heldCount; i++) {
-      const f64 = f64s[ctx.held[i]];
+    for (const shard of ctx.commandShards) {
+      const f64 = f64s[shard];
       f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], entryMs);
     }
     return Math.max(shardsMs, entryMs);
@@ -175,16 +180,10 @@ export class EntryApplier {
     }
   }
 
-  private release(parts: readonly EntryPart[]): void {
-    this.hold(parts);
+  private release(): void {
+    this.executor.ctx.commandShards.copy(this.wanted);
     this.executor.publish();
-    this.executor.latching.release();
-  }
-
-  private hold(parts: readonly EntryPart[]): void {
-    const { ctx } = this.executor;
-    ctx.heldCount = 0;
-    for (const { shard } of parts) ctx.held[ctx.heldCount++] = shard;
+    this.executor.latched.release();
   }
 
   /** Applies the records of one shard. `start` is their offset in the log entry. */

@@ -1,5 +1,6 @@
 /** What a worker does when a region changes its mode (region-tasks.ts). */
 
+import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { pause } from '../../../env/pauses.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -42,20 +43,15 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
 
 /** Empties the shards like FLUSHALL, so that client caches are invalidated, but writes no record. */
 async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
-  const { access, executor, args, reply, scripting } = worker;
-  const { ctx } = executor;
-  await underAllLatchesSoon(access, () => {
-    const spaces = ctx.spaces.slice(first, end);
-    ctx.heldCount = 0;
-    for (const { shard } of spaces) ctx.held[ctx.heldCount++] = shard;
-    ctx.begin(args, reply, 0, executor.enterShards(), true);
-    for (const { shard } of spaces) {
-      access.versions[shard].reset();
-      access.headers[shard].i32[SHARD.openParts] = OPEN_PARTS.none;
+  const { access, executor, scripting } = worker;
+  const flush = (ctx: CommandContext): void => {
+    for (const ks of ctx.spaces.slice(first, end)) {
+      access.versions[ks.shard].reset();
+      access.headers[ks.shard].i32[SHARD.openParts] = OPEN_PARTS.none;
+      for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
     }
-    for (const ks of spaces) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
     if (first === 0) scripting.store.flushGlobals();
-    executor.publish();
-  });
+  };
+  await underAllLatchesSoon(access, () => executor.runUnderAllLatches({ first, end }, flush));
   worker.dispatcher.publish();
 }

@@ -3,6 +3,7 @@
  * block on keys must be notified.
  */
 
+import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
@@ -26,18 +27,14 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     for (const code of libraries) scripting.storeGlobal(Buffer.from(code, 'latin1'));
     for (const versions of access.versions) versions.reset();
     access.renewGeneration();
-    swapDatabases(worker);
+    executor.runUnderAllLatches({ first: 0, end: access.spaces.length }, swapDatabases);
   });
   executor.batch.clear();
   worker.dispatcher.publish();
   worker.control.send({ kind: 'data-swapped' });
 }
 
-function swapDatabases({ executor, args, reply }: WorkerThread): void {
-  const { ctx } = executor;
-  for (let shard = 0; shard < ctx.shards; shard++) ctx.held[shard] = shard;
-  ctx.heldCount = ctx.shards;
-  ctx.begin(args, reply, 0, executor.enterShards(), true);
+function swapDatabases(ctx: CommandContext): void {
   for (const ks of ctx.spaces) {
     for (let db = 0; db < ks.databases; db++) {
       ctx.flush(ks, db);
@@ -48,6 +45,4 @@ function swapDatabases({ executor, args, reply }: WorkerThread): void {
       ks.swap(db, ks.databases + db);
     }
   }
-  ctx.stageEffects(null);
-  executor.publish();
 }

@@ -26,7 +26,7 @@ import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
@@ -390,7 +390,7 @@ export class MasterCommands implements MasterClientState {
       if (error !== null) reply.error(error);
       else if (hasLongPayload(command, args) && Number.isFinite(this.endMs))
         return this.runWithBuild(command, args, bits);
-      else if (command.copiesValue && this.deps.executor.ctx.heldCount > 1)
+      else if (command.copiesValue && this.deps.executor.ctx.isCrossShard)
         return this.runWithCopy(command, args, bits, attempt);
       else return this.applier.apply(command, args, session.db, reply, bits, attempt);
     }
@@ -404,7 +404,7 @@ export class MasterCommands implements MasterClientState {
   private runWithBuild(command: Command, args: Args, bits: number): ExecutionResult {
     const { executor, session, reply } = this.deps;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
-    const built = this.applier.buildAhead(build, this.wantsPriority, () => {
+    const built = continueBuild(executor, build, this.wantsPriority, () => {
       this.attempts = 0;
       return session.server.uptimeMs() <= this.endMs;
     });

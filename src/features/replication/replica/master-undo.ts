@@ -28,7 +28,7 @@ export class MasterUndo implements TransactionGuard {
   constructor(deps: MasterCommandsDeps, errors: MasterErrors) {
     this.deps = deps;
     this.errors = errors;
-    this.shards = new BatchUndo(deps.executor.ctx, deps.transactions.atomicBatch);
+    this.shards = new BatchUndo(deps.executor.ctx, deps.executor.latched);
   }
 
   begin({ commands }: Transaction): void {

@@ -41,7 +41,7 @@ type Change = (ctx: CommandContext, catalog: Catalog, texts: string[], prepared:
  */
 function definitionHandler(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply, prepared) => {
-    if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
+    if (ctx.replaysRecords && ctx.commandShards.ids[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
     const catalog = catalogOf(ctx.scripting!.store);
     const texts = translateRedisRecord(ctx, catalog, textsOf(args, ctx.budget));

@@ -314,6 +314,6 @@ describe('a command that chooses its shards', () => {
     args.ends[0] = args.starts[1] = 7;
     args.ends[1] = 7 + key.length;
     expect(executor.router.route(command, args, 0)).toBe(outcome);
-    expect([...executor.ctx.held.subarray(0, executor.ctx.heldCount)]).toEqual(held);
+    expect([...executor.ctx.commandShards]).toEqual(held);
   });
 });

@@ -4,8 +4,6 @@
  */
 import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
-import { Args } from '../../../../src/resp/args.ts';
-import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 const MEMBERS = 24_000;
@@ -84,15 +82,11 @@ function freeInSteps(server: InProcess): number {
 function upkeepOf(server: InProcess): ShardMaintenance {
   let uptimeMs = 0;
   return new ShardMaintenance({
-    ctx: server.parts().executor.ctx,
-    time: server.parts().executor.time,
-    latches: server.access.latches,
+    executor: server.parts().executor,
     headers: server.access.headers,
     owns: () => true,
     isAbandoned: () => false,
     process: server.access.process,
-    args: new Args(),
-    reply: new ReplyWriter(),
     uptimeMs: () => (uptimeMs += 0.6),
   });
 }

@@ -1,24 +1,24 @@
-/** Checks that the tests run with the latch assertions, and that each assertion finds its violation. */
+/** Checks that the tests run with the engine's assertions, and that each assertion finds a planted violation. */
 import { expect, test, vi } from 'vitest';
-import type { CommandLatches } from '../../../../src/engine/dispatch/command-latches.ts';
+import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-test.each<[string, (latching: CommandLatches) => unknown]>([
-  ['runs without the latch', (latching) => vi.spyOn(latching, 'acquire').mockReturnValue(true)],
-  ['under the shared latch', (latching) => vi.spyOn(latching, 'acquire').mockImplementation(latching.shareIfFree)],
-  ['held after a command', (latching) => vi.spyOn(latching, 'release').mockReturnValue()],
-  ['held while a command acquires', (latching) => latching.latches[0].tryAcquire()],
-  ['shard 0 is latched after shard 1', (latching) => reverseRouting(latching)],
-])('finds the violation: %s', (text, plant) => {
+test.each<[string, (executor: Executor) => unknown]>([
+  ['runs without the latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(true)],
+  ['under the shared latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockImplementation(latching.shareIfFree)],
+  ['held after a command', ({ latched }) => vi.spyOn(latched, 'release').mockReturnValue()],
+  ['held while a command acquires', ({ latched }) => latched.latches[0].tryAcquire()],
+  ['shard 0 is latched after shard 1', (executor) => changeRoute(executor, [1, 0])],
+  ['writes to shard 1 without its latch', (executor) => changeRoute(executor, [0])],
+])('an assertion fails with "%s" if that fault is planted', (text, plant) => {
   const server = new InProcess({ shards: 2 });
-  const { latching } = server.parts().executor;
+  const { executor } = server.parts();
   const violations: string[] = [];
-  const fail = (error: Error): never => {
+  executor.latched.fail = (error) => {
     violations.push(error.message);
     throw error;
   };
-  Object.assign(latching.assertions, { fail });
-  plant(latching);
+  plant(executor);
   try {
     server.run('MSET', 'a', '1', 'b', '2');
   } catch (error) {
@@ -27,10 +27,13 @@ test.each<[string, (latching: CommandLatches) => unknown]>([
   expect(violations[0]).toContain(text);
 });
 
-function reverseRouting(latching: CommandLatches): void {
-  const acquire = latching.acquire.bind(latching);
-  latching.acquire = () => {
-    latching['ctx'].held.set([1, 0]);
-    return acquire();
+/** Makes the router select `shards` for every command, whichever shards its keys are in. */
+function changeRoute({ router, ctx }: Executor, shards: number[]): void {
+  const route = router.route.bind(router);
+  router.route = (...call) => {
+    const outcome = route(...call);
+    ctx.commandShards.ids.set(shards);
+    ctx.commandShards.count = shards.length;
+    return outcome;
   };
 }

@@ -93,9 +93,9 @@ function acquisitions(pipelines: Pipelines, commands: readonly Command[]): strin
   let seen = '';
   const { latching } = pipelines.server.parts().executor;
   const acquire = latching.acquire.bind(latching);
-  latching.acquire = (shares) => {
-    seen += ` ${(shares ? 's' : 'x').repeat(pipelines.server.parts().executor.ctx.heldCount)}`;
-    return acquire(shares);
+  latching.acquire = (wanted, shares) => {
+    seen += ` ${(shares ? 's' : 'x').repeat(wanted.count)}`;
+    return acquire(wanted, shares);
   };
   pipelines.send(commands);
   latching.acquire = acquire;

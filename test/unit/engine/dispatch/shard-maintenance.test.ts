@@ -1,7 +1,6 @@
 /** Tests which shards ShardMaintenance handles, in which order, and which it skips. */
 import { expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
-import { Args } from '../../../../src/resp/args.ts';
 import { lifetimeOf } from '../../../../src/storage/shard/lifetimes.ts';
 import { type RigWorker, WorkerRig } from './worker-rig.ts';
 
@@ -26,15 +25,11 @@ function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (s
   rig.nowMs += 20;
   let uptimeMs = 0;
   const maintenance = new ShardMaintenance({
-    ctx: worker.executor.ctx,
-    time: worker.executor.time,
-    latches: worker.access.latches,
+    executor: worker.executor,
     headers: worker.access.headers,
     owns,
     isAbandoned,
     process: worker.access.process,
-    args: new Args(),
-    reply: worker.reply,
     uptimeMs: () => (uptimeMs += stepMs),
   });
   return { rig, worker, maintenance };

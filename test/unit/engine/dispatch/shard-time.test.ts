@@ -16,14 +16,10 @@ const V = '$1\r\nv\r\n';
 
 /** Runs maintenance to completion, then the waiting commands. */
 function maintain(rig: WorkerRig): void {
-  const [{ access, executor, reply }] = rig.workers;
-  const { ctx, time } = executor;
+  const [{ access, executor }] = rig.workers;
   const maintenance = new ShardMaintenance({
     ...access,
-    ctx,
-    time,
-    args: ctx.args,
-    reply,
+    executor,
     uptimeMs: rig.uptimeMs,
     owns: () => true,
     isAbandoned: () => false,

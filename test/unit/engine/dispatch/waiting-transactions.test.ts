@@ -6,6 +6,7 @@ import { AtomicBatch } from '../../../../src/engine/dispatch/atomic/atomic-batch
 import { FIRST_ATTEMPT } from '../../../../src/engine/dispatch/attempt.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
+import { ShardList } from '../../../../src/storage/shard/shard-list.ts';
 import { SHARD, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
@@ -103,19 +104,24 @@ test('a running batch can take more latches if they are free and their shards ar
   const atomicBatch = new AtomicBatch(executor);
   const set = COMMANDS.byName('set')!;
   const run = (shard: number) => atomicBatch.runNested(set, Args.of('set', rig.keyOf(shard), 'v'), reply, 0, false);
+  const listOf = (...shards: number[]): ShardList => {
+    const list = new ShardList(3);
+    list.select((shard) => shards.includes(shard));
+    return list;
+  };
   executor.clockMs = rig.nowMs;
   atomicBatch.beginCollecting();
   atomicBatch.collectShard(0);
   expect(atomicBatch.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);
   expect([run(0), run(1)]).toEqual([DONE, NEEDS_LATCHES]);
   rig.outside.latches[2].tryAcquire();
-  expect(atomicBatch.tryLatchMore(Int32Array.of(1, 2), 2)).toBe(false);
+  expect(atomicBatch.tryLatchMore(listOf(1, 2))).toBe(false);
   expect([run(1), rig.outside.latches[1].tryAcquire()]).toEqual([NEEDS_LATCHES, true]);
   rig.outside.latches[1].release();
   rig.outside.latches[2].release();
   rig.outside.headers[2].f64[SHARD_F64.newestMs] = rig.nowMs + 5;
-  expect(atomicBatch.tryLatchMore(Int32Array.of(2), 1)).toBe(false);
-  expect(atomicBatch.tryLatchMore(Int32Array.of(1), 1)).toBe(true);
+  expect(atomicBatch.tryLatchMore(listOf(2))).toBe(false);
+  expect(atomicBatch.tryLatchMore(listOf(1))).toBe(true);
   expect(run(1)).toBe(DONE);
   atomicBatch.end(reply, set, 0);
   for (const latch of rig.outside.latches) {

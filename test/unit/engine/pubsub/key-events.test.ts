@@ -3,8 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
 import { TOPIC } from '../../../../src/engine/pubsub/subscription-registry.ts';
-import { Args } from '../../../../src/resp/args.ts';
-import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 /**
@@ -125,15 +123,11 @@ describe('key events', () => {
     server.run('HPEXPIRE', 'h', 20, 'FIELDS', 1, 'g');
     take();
     const maintenance = new ShardMaintenance({
-      ctx: server.parts().executor.ctx,
-      time: server.parts().executor.time,
-      latches: server.access.latches,
+      executor: server.parts().executor,
       headers: server.access.headers,
       owns: () => true,
       isAbandoned: () => false,
       process: server.access.process,
-      args: new Args(),
-      reply: new ReplyWriter(),
       uptimeMs: () => 0,
     });
     maintenance.tick(server.nowMs + 10);

@@ -2,6 +2,7 @@ import type { Peer } from '../../../../src/engine/api/session/session.ts';
 import { BatchUndo } from '../../../../src/engine/dispatch/atomic/batch-undo.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { Args } from '../../../../src/resp/args.ts';
+import { ShardList } from '../../../../src/storage/shard/shard-list.ts';
 import { decodeReply, type Reply } from '../../../support/reply-reader.ts';
 import type { InProcessOptions } from '../../commands/in-process.ts';
 import { JsonServer, type Word } from '../json/json-server.ts';
@@ -56,10 +57,9 @@ export class SearchServer extends JsonServer {
    * Starts recording changes, and returns a function that rolls them back, in the same way as a script is rolled back.
    */
   beginUndoable(): () => void {
-    const { executor, dispatcher } = this.parts();
-    const latched = this.access.spaces.map(({ shard }) => shard);
-    const batch = { latched, latchedCount: latched.length };
-    const undo = new BatchUndo(executor.ctx, Object.assign(Object.create(dispatcher.transactions.atomicBatch), batch));
+    const shards = new ShardList(this.access.spaces.length);
+    shards.select(() => true);
+    const undo = new BatchUndo(this.parts().executor.ctx, { shards });
     undo.begin();
     return () => undo.undo();
   }

@@ -3,25 +3,25 @@ import { expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
-import { type LatchSet, underAllLatches, underAllLatchesSoon } from '../../../../src/server/threads/all-latches.ts';
+import { type LatchAccess, underAllLatches, underAllLatchesSoon } from '../../../../src/server/threads/all-latches.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
 const words = (n: number): Int32Array => new Int32Array(new SharedArrayBuffer(n * 4));
 
 /** Two threads' views of the same latches and priority. */
-function twoThreads(latchCount: number): { ours: LatchSet; theirs: LatchSet } {
+function twoThreads(latchCount: number): { ours: LatchAccess; theirs: LatchAccess } {
   const bells = words((MAX_THREAD + 1) * DOORBELL_WORDS);
   const doorbells = Array.from({ length: MAX_THREAD + 1 }, (_, t) => new Doorbell(bells, t * DOORBELL_WORDS));
   const latchWords = words(latchCount * LATCH_WORDS);
   const priorityWords = words(LATCH_PRIORITY_WORDS);
-  const of = (me: number): LatchSet => ({
+  const of = (me: number): LatchAccess => ({
     latches: Array.from({ length: latchCount }, (_, l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells)),
     latchPriority: new LatchPriority(priorityWords, 0, me, doorbells),
   });
   return { ours: of(1), theirs: of(2) };
 }
 
-const holders = ({ latches }: LatchSet) => latches.map((latch) => latch.holder());
+const holders = ({ latches }: LatchAccess) => latches.map((latch) => latch.holder());
 
 test('underAllLatches holds every latch during its callback, and releases latches and priority afterwards', () => {
   const { ours, theirs } = twoThreads(3);

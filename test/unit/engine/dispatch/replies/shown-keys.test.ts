@@ -7,7 +7,6 @@ import { expect, test } from 'vitest';
 import { MAX_NAMED_KEYS } from '../../../../../src/engine/api/records/key-changes.ts';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/shard-maintenance.ts';
 import { OPEN } from '../../../../../src/env/files.ts';
-import { Args } from '../../../../../src/resp/args.ts';
 import { Journal } from '../../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../../src/storage/journal/journal-control.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../../src/storage/journal/journal-memory.ts';
@@ -29,11 +28,7 @@ class World {
   readonly worker = this.rig.workers[0];
   readonly client = this.worker.connect();
   readonly maintenance = new ShardMaintenance({
-    ctx: this.worker.executor.ctx,
-    time: this.worker.executor.time,
-    args: new Args(),
-    reply: this.worker.reply,
-    latches: this.worker.access.latches,
+    executor: this.worker.executor,
     headers: this.worker.access.headers,
     process: this.worker.access.process,
     owns: () => true,

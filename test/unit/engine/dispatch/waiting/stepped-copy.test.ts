@@ -125,8 +125,7 @@ class Pair {
   finish(client: RigClient): string {
     this.stepUntil(() => this.worker.dispatcher.isIdle);
     const { executor, access } = this.worker;
-    const { ctx, time } = executor;
-    const own = { ctx, time, args: ctx.args, reply: ctx.reply, owns: () => true, isAbandoned: () => false };
+    const own = { executor, owns: () => true, isAbandoned: () => false };
     new ShardMaintenance({ ...access, ...own, uptimeMs: () => 0 }).tick(this.leader.rig.nowMs);
     this.replicate();
     expect(contents(this.follower)).toEqual(contents(this.leader));
