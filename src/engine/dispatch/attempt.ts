@@ -1,8 +1,35 @@
 /** The options of one attempt to run a command: how to acquire its latches, and what earlier attempts have prepared. */
+
+import type { Args } from '../../resp/args.ts';
+import type { Command } from '../api/command.ts';
 import type { Prepared } from '../api/command-steps.ts';
+import type { Transaction } from '../api/session/transaction.ts';
 
 /** A waiting command requests priority for its latches after this number of failed attempts. */
 export const ATTEMPTS_BEFORE_PRIORITY = 8;
+
+/**
+ * A hook that can abort an EXEC after any command and roll back the commands so far. All methods are called under the
+ * latches.
+ */
+export interface TransactionGuard {
+  begin(transaction: Transaction): void;
+  /**
+   * Inspects the command whose reply begins at `replyAt`. Returning false aborts the transaction, and `undo` is called.
+   * If all commands are accepted, `keep` is called.
+   */
+  accepts(command: Command, replyAt: number): boolean;
+  keep(): void;
+  undo(): void;
+}
+
+/** A data command whose shards have been selected. */
+export interface RoutedCall {
+  readonly command: Command;
+  readonly args: Args;
+  readonly db: number;
+  readonly noTouch: boolean;
+}
 
 export interface Attempt extends Prepared {
   /**
@@ -17,6 +44,8 @@ export interface Attempt extends Prepared {
    * slot). If the check returns false, the result is GATE.
    */
   readonly confirm: (() => boolean) | null;
+  /** Applies only to EXEC. A transaction that the guard rolls back writes no reply. */
+  readonly guard: TransactionGuard | null;
 }
 
 /**
@@ -26,6 +55,7 @@ export const FIRST_ATTEMPT: Attempt = {
   waits: false,
   priority: false,
   confirm: null,
+  guard: null,
   build: null,
   stepsResult: undefined,
 };
@@ -35,7 +65,6 @@ export function waitingAttempt(
   priority: boolean,
   confirm: Attempt['confirm'] = null,
   build: Attempt['build'] = null,
-  stepsResult: unknown = undefined,
 ): Attempt {
-  return { waits: true, priority, confirm, build, stepsResult };
+  return { waits: true, priority, confirm, guard: null, build, stepsResult: undefined };
 }

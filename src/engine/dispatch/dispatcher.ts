@@ -1,7 +1,7 @@
 /**
  * Checks each command from this worker's clients at the gate, routes it to its shards, and executes it.
  *
- *   dispatch ──► gate (gate.ts) ──► route (shard-router.ts) ──► Executor.execute ──► reply
+ *   dispatch ──► gate (gate.ts) ──► choose a strategy, route ──► run one attempt (command-strategies.ts) ──► reply
  *                  │                                               │ latches busy
  *                  ▼ paused                                        ▼
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
@@ -29,7 +29,7 @@ import {
   BUSY,
   CONFIRM,
   type DispatchResult,
-  DONE,
+  ERROR_COUNTED,
   GATE,
   LATER,
   PARKED,
@@ -47,6 +47,7 @@ import type { Watches } from './atomic/watches.ts';
 import { FIRST_ATTEMPT } from './attempt.ts';
 import type { CallStatistics } from './call-statistics.ts';
 import { reportFailure } from './command-failures.ts';
+import { CommandStrategies, isAtomicBatch, PLAIN, SESSION, TRANSACTION } from './command-strategies.ts';
 import { CALLER } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import {
@@ -63,15 +64,13 @@ import {
 import type { Evictor } from './memory/evictor.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
-import { refuseByMode, usesKeys } from './modes/session-modes.ts';
+import { refuseByMode } from './modes/session-modes.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
 import { CommandReplies } from './replies/command-replies.ts';
 import { ForwardedCommands } from './rings/forwarded-commands.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
-import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
-import { hasLongPayload } from './waiting/long-payloads.ts';
 import { PausedCommands } from './waiting/paused-commands.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
 import type { SteppedCopies } from './waiting/stepped-copies.ts';
@@ -115,6 +114,7 @@ export class Dispatcher {
   placement: Placement | null = null;
   readonly scripts: Scripts;
   readonly copies: SteppedCopies;
+  readonly strategies: CommandStrategies;
   readonly pipelineBatch: PipelineBatch;
   private readonly server: ServerContext;
   private readonly commands: CommandTable;
@@ -162,6 +162,8 @@ export class Dispatcher {
     const { atomicBatch, modes } = transactions;
     const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
     transactions.scripts = scripts;
+    const { cleanup, uptimeMs } = server;
+    const strategies = (this.strategies = new CommandStrategies({ ...deps, transactions, scripts, cleanup, uptimeMs }));
     const replies = (this.replies = new CommandReplies({ server, reply, calls, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
@@ -171,15 +173,8 @@ export class Dispatcher {
     this.paused = new PausedCommands(counters);
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies, reads }));
-    this.waiting = new WaitingCommands({
-      ...deps,
-      transport,
-      replies,
-      forwarded,
-      transactions,
-      scripts,
-      dispatchAgain: this.dispatchAgain,
-    });
+    const { dispatchAgain } = this;
+    this.waiting = new WaitingCommands({ ...deps, transport, replies, forwarded, strategies, dispatchAgain });
   }
 
   /** Runs a command. Returns ANSWERED if its reply is in the reply buffer, or PARKED if the reply follows later. */
@@ -214,8 +209,7 @@ export class Dispatcher {
   }
 
   private checkAndRun(session: Session, command: Command | null, args: Args): DispatchResult {
-    const reply = this.reply;
-    const start = reply.pos;
+    const start = this.reply.pos;
     const bits = this.facts.stateBits();
     if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
     let waitsForPlacement = false;
@@ -232,7 +226,6 @@ export class Dispatcher {
         const outcome = this.inMulti(session, command, args, bits, waitsForPlacement);
         if (outcome !== RUN) return outcome;
       }
-      this.executor.ctx.session = session;
     }
     if (session.readsStream) {
       // Acknowledgements from a reader of the change stream are accepted in every state, including CLIENT PAUSE.
@@ -250,45 +243,74 @@ export class Dispatcher {
         return PARKED;
       }
     }
-    const { hasMode } = session;
-    if (session.isSubscriber || hasMode) {
+    if (session.isSubscriber || session.hasMode) {
       const refusal =
         (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     }
+    return this.run(session, command, args, bits, waitsForPlacement);
+  }
+
+  /** Runs the first attempt of a command that has passed the gate, and parks the session if the command must wait. */
+  private run(
+    session: Session,
+    command: Command,
+    args: Args,
+    bits: number,
+    waitsForPlacement: boolean,
+  ): DispatchResult {
+    const { reply, strategies } = this;
+    const start = reply.pos;
     const began = this.calls.beginCall(session, command, args);
-    if (waitsForPlacement) return this.parkForPlacement(session, command, args);
-    if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
-    if (command.session !== null) {
-      if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
-      command.session(session, args, reply);
-      if (session.tracking !== null && session.multi === null && !command.keepsCachingChoice)
-        session.tracking.caching = null;
-      if (session.blocked !== null) return PARKED;
-      this.calls.endCall(session, command, args, reply, start, began);
-      return session.parked ? PARKED : this.replies.finish(session, command, start);
-    }
-    this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
-    const shard = this.executor.router.route(command, args, session.db);
-    if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
-    if (shard >= 0) this.countUse(session, shard, 1);
-    if (command.payloadArg !== 0 && hasLongPayload(command, args)) return this.wait(session, command, args);
-    if (command.hasSteps) return this.wait(session, command, args);
-    if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
-      return this.forward(session, command, args, shard);
-    const outcome =
-      shard < 0 && command.copiesValue
-        ? this.copies.execute(session, { command, args, db: session.db, noTouch: session.noTouch }, bits, FIRST_ATTEMPT)
-        : this.executor.execute(command, args, reply, session.db, session.noTouch, bits, FIRST_ATTEMPT);
-    if (outcome === DONE) {
-      if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
-      this.calls.endCall(session, command, args, reply, start, began);
-      return this.replies.finish(session, command, start);
-    }
-    if (outcome === GATE) return this.wait(session, command, args);
-    if (shard < 0 || this.ownerOf[shard] === this.transport.worker || command.runsOnClientThread)
-      return this.wait(session, command, args);
-    return this.forward(session, command, args, shard);
+    // WaitingCommands runs a request that the placement delays or must confirm, which keeps that off the hot path.
+    if (waitsForPlacement) return this.wait(session, command, args, this.consumeTrackingChoice(session));
+    const strategy = strategies.choose(session, command, args, session.db);
+    if (strategy === SESSION) return this.runSessionHandler(session, command, args, began);
+    // The choice of CLIENT CACHING applies to all commands of a transaction, so EXEC resets it afterwards.
+    const tracks = strategy === TRANSACTION ? session.tracks : this.consumeTrackingChoice(session);
+    if (typeof strategy === 'string') return this.replies.refuse(session, command, strategy, start);
+    const isBatch = isAtomicBatch(strategy);
+    const shard = isBatch ? -1 : this.countSingleShard(session);
+    const mayForward = strategy === PLAIN && shard >= 0 && !command.runsOnClientThread;
+    if (mayForward && this.isForwarded(shard)) return this.forward(session, command, args, shard, tracks);
+    this.executor.ctx.session = session;
+    this.pushes.reads.begin(session, tracks);
+    const outcome = strategies.run(strategy, session, command, args, session, bits, FIRST_ATTEMPT, null);
+    if (outcome === BUSY && mayForward) return this.forward(session, command, args, shard, tracks);
+    if (outcome === BUSY || outcome === GATE) return this.wait(session, command, args, tracks);
+    if (isBatch) return this.endAtomicBatch(session, command, args, start, began, outcome === ERROR_COUNTED);
+    if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
+    this.calls.endCall(session, command, args, reply, start, began);
+    return this.replies.finish(session, command, start);
+  }
+
+  private runSessionHandler(session: Session, command: Command, args: Args, began: number): DispatchResult {
+    const { reply } = this;
+    const start = reply.pos;
+    command.session!(session, args, reply);
+    if (session.tracking !== null && session.multi === null && !command.keepsCachingChoice)
+      session.tracking.caching = null;
+    if (session.blocked !== null) return PARKED;
+    this.calls.endCall(session, command, args, reply, start, began);
+    return session.parked ? PARKED : this.replies.finish(session, command, start);
+  }
+
+  private endAtomicBatch(
+    session: Session,
+    command: Command,
+    args: Args,
+    start: number,
+    began: number,
+    isErrorCounted: boolean,
+  ): DispatchResult {
+    this.countSingleShard(session);
+    this.calls.endCall(session, command, args, this.reply, start, began, CLIENT, isErrorCounted);
+    this.consumeTrackingChoice(session);
+    const outcome = this.replies.finish(session, command, start);
+    // The rest of a spliced reply comes from other threads.
+    if (session.spliced === null) return outcome;
+    session.park();
+    return PARKED;
   }
 
   /** Rejects a command that has not started, with `error` as its reply. */
@@ -306,15 +328,6 @@ export class Dispatcher {
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     session.lastCommand = command.id;
     return this.replies.redirect(session, command, redirect, start);
-  }
-
-  /**
-   * Parks a request that the placement has delayed or must confirm under the latches. WaitingCommands runs it later,
-   * which keeps these checks off the hot path.
-   */
-  private parkForPlacement(session: Session, command: Command, args: Args): typeof PARKED {
-    this.waiting.add(session, command, args, session.tracking !== null && this.consumeTrackingChoice(session));
-    return PARKED;
   }
 
   /** Reloads the ACL users after they have changed. Must run before this thread's next command. */
@@ -336,10 +349,12 @@ export class Dispatcher {
     session.traffic.record(shard, commands);
   }
 
-  /** Counts the script or transaction that has just run, if it used a single shard. */
-  private countLastUse(session: Session): void {
+  /** Counts the command that was routed or has run last, if it uses a single shard. Returns that shard, or -1. */
+  private countSingleShard(session: Session): number {
     const { ids, count } = this.executor.ctx.commandShards;
-    if (count === 1) this.countUse(session, ids[0], 1);
+    if (count !== 1) return -1;
+    this.countUse(session, ids[0], 1);
+    return ids[0];
   }
 
   /** See PipelineHost. */
@@ -374,29 +389,11 @@ export class Dispatcher {
     return flagsWithScript(this.server.scripting, command, args);
   }
 
-  /** Runs a script, or a command under CLIENT ONCE or CLIENT SNAPSHOT, as an atomic batch. */
-  private runAsBatch(
-    session: Session,
-    command: Command,
-    args: Args,
-    bits: number,
-    began: number,
-    start: number,
-  ): DispatchResult {
-    this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
-    const runner = command.isScript ? this.scripts : this.transactions.modes;
-    if (runner.run(session, command, args, this.reply, bits, FIRST_ATTEMPT) !== DONE)
-      return this.wait(session, command, args);
-    this.countLastUse(session);
-    const isErrorCounted = command.isScript && this.scripts.isErrorCounted;
-    this.calls.endCall(session, command, args, this.reply, start, began, CLIENT, isErrorCounted);
-    return this.replies.finish(session, command, start);
-  }
-
   /** Returns true if the keys that the command reads must be tracked, and resets the client's CLIENT CACHING choice. */
   private consumeTrackingChoice(session: Session): boolean {
+    if (session.tracking === null) return false;
     const { tracks } = session;
-    session.tracking!.caching = null;
+    session.tracking.caching = null;
     return tracks;
   }
 
@@ -428,7 +425,7 @@ export class Dispatcher {
       this.paused.add(session, args, flags, bits);
       return PARKED;
     }
-    if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForPlacement);
+    if (command.runsTransaction) return this.run(session, command, args, bits, waitsForPlacement);
     if (duringMulti === 'runs' || duringMulti === 'ends') return RUN;
     session.lastCommand = command.id;
     if (duringMulti === 'refused') {
@@ -456,40 +453,18 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(
-    session: Session,
-    command: Command,
-    args: Args,
-    bits: number,
-    waitsForPlacement: boolean,
-  ): DispatchResult {
-    const start = this.reply.pos;
-    const began = this.calls.beginCall(session, command, args);
-    if (waitsForPlacement) return this.parkForPlacement(session, command, args);
-    this.pushes.reads.begin(session, session.tracks);
-    if (this.transactions.run(session, command, bits, FIRST_ATTEMPT) !== DONE) return this.wait(session, command, args);
-    this.countLastUse(session);
-    this.calls.endCall(session, command, args, this.reply, start, began);
-    if (session.tracking !== null) session.tracking.caching = null;
-    const outcome = this.replies.finish(session, command, start);
-    if (session.spliced === null) return outcome;
-    session.park();
+  private wait(session: Session, command: Command, args: Args, tracks: boolean): typeof PARKED {
+    this.waiting.add(session, command, args, tracks);
     return PARKED;
   }
 
-  private wait(session: Session, command: Command, args: Args): typeof PARKED {
-    this.waiting.add(session, command, args);
-    return PARKED;
-  }
-
-  private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
-    // Do not forward: the placement needs the session, which exists only on this worker.
-    if (this.placement !== null) return this.wait(session, command, args);
+  /** Sends a command to the worker that owns `shard`. The command waits here if it cannot be forwarded. */
+  private forward(session: Session, command: Command, args: Args, shard: number, tracks: boolean): typeof PARKED {
     const owner = this.ownerOf[shard];
-    // The command runs here if the shard has just moved to this worker, or if it is too long for a message.
-    if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
-      this.waiting.add(session, command, args);
-    return PARKED;
+    // A placement needs the session, which exists only on this worker.
+    const isRemote = this.placement === null && owner !== this.transport.worker;
+    if (isRemote && this.forwarded.forward(session, command, args, owner, tracks)) return PARKED;
+    return this.wait(session, command, args, tracks);
   }
 
   /** See WaitingCommands.slices. */

@@ -18,6 +18,12 @@ export const NEEDS_LATCHES = 10;
 /** The result of one attempt to run a command under its latches. */
 export type ExecutionResult = typeof DONE | typeof BUSY | typeof GATE;
 
+/** Like DONE, but the reply is an error that a script passed on from a command, so INFO has already counted it. */
+export const ERROR_COUNTED = 8;
+
+/** The result of one attempt to run any command, including a script. */
+export type CommandResult = ExecutionResult | typeof ERROR_COUNTED;
+
 /** The command is finished and counted. Its reply is in the reply buffer, or another node will send the reply. */
 export const ANSWERED = 3;
 /** The session is parked. The reply comes later, through the session's peer. */

@@ -23,7 +23,7 @@ import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import { ALLOWED, findDryRunDenial } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
-import { DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
+import { type CommandResult, DONE, ERROR_COUNTED, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../../scripting/engine.ts';
 import { lowerCaseName, RecentNames } from '../../scripting/recent-names.ts';
@@ -138,8 +138,6 @@ export class Scripts implements ScriptHost {
   wrote = false;
   /** True if the script has read keys that are tracked for client-side caching. */
   private reads = false;
-  /** True if the last script's reply is an error from one of its commands, which errorstats has already counted. */
-  isErrorCounted = false;
 
   constructor(parts: {
     server: ServerContext;
@@ -173,8 +171,7 @@ export class Scripts implements ScriptHost {
     reply: ReplyWriter,
     gateBits: number,
     attempt: Attempt,
-  ): ExecutionResult {
-    this.isErrorCounted = false;
+  ): CommandResult {
     this.admission = null;
     const called = this.resolve(command, args);
     if (typeof called === 'string') {
@@ -202,7 +199,7 @@ export class Scripts implements ScriptHost {
     const changes = ctx.counters[COUNTER.changes];
     const hits = ctx.counters[COUNTER.keyspaceHits];
     const misses = ctx.counters[COUNTER.keyspaceMisses];
-    this.execute(session, called, args, reply);
+    const result = this.execute(session, called, args, reply);
     if (this.restart) {
       reply.rewind(mark);
       this.batchUndo.undo();
@@ -220,7 +217,7 @@ export class Scripts implements ScriptHost {
     modes?.finish(reply, mark);
     if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
     session.applyDeferredSettings();
-    return DONE;
+    return result;
   }
 
   /** Runs a script inside EXEC, which already holds all latches. */
@@ -230,13 +227,14 @@ export class Scripts implements ScriptHost {
     args: Args,
     reply: ReplyWriter,
     admission: ExecAdmission | null = null,
-  ): void {
-    this.isErrorCounted = this.wrote = false;
+  ): CommandResult {
+    this.wrote = false;
     this.admission = admission;
     const called = this.resolve(command, args);
-    if (typeof called === 'string') return reply.error(called);
     this.undoable = false;
-    this.execute(session, called, args, reply);
+    if (typeof called !== 'string') return this.execute(session, called, args, reply);
+    reply.error(called);
+    return DONE;
   }
 
   private collect(called: ScriptCall, args: Args): void {
@@ -366,7 +364,7 @@ export class Scripts implements ScriptHost {
 
   // ---- the run
 
-  private execute(session: Session, called: ScriptCall, args: Args, reply: ReplyWriter): void {
+  private execute(session: Session, called: ScriptCall, args: Args, reply: ReplyWriter): CommandResult {
     const { executor, server } = this;
     const { ctx } = executor;
     const { db } = session;
@@ -392,12 +390,13 @@ export class Scripts implements ScriptHost {
     session.isExecuting = isExecuting;
     session.parked = parked;
     this.session = this.rights = null;
-    if (this.restart) return;
-    this.isErrorCounted = engine.error.isCounted;
+    if (this.restart) return DONE;
     if (this.reads) this.trackDeclared(called, args);
-    if (outcome === OUTCOME.done) return;
+    const result = engine.error.isCounted ? ERROR_COUNTED : DONE;
+    if (outcome === OUTCOME.done) return result;
     reply.rewind(mark);
     reply.error(this.errorOf(engine, called, outcome));
+    return result;
   }
 
   /** Runs the Lua code and returns its OUTCOME. The run is counted and reported unless the script must restart. */

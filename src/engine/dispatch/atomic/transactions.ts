@@ -17,10 +17,10 @@ import { type Command, withHandlers } from '../../api/command.ts';
 import { databaseAfter } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
-import { DONE, type ExecutionResult } from '../../api/session/verdict.ts';
+import { DONE, ERROR_COUNTED, type ExecutionResult } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
 import { FLAG } from '../../api/spec/spec.ts';
-import type { Attempt } from '../attempt.ts';
+import type { Attempt, TransactionGuard } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
 import { CALLER } from '../command-timing.ts';
@@ -42,21 +42,6 @@ const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 /** Returns the EXECABORT error for an EXEC that is itself rejected with the error `refusal`. */
 export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
-}
-
-/**
- * A hook that can abort an EXEC after any command and roll back the commands so far. All methods are called under the
- * latches.
- */
-export interface TransactionGuard {
-  begin(transaction: Transaction): void;
-  /**
-   * Inspects the command whose reply begins at `replyAt`. Returning false aborts the transaction, and `undo` is called.
-   * If all commands are accepted, `keep` is called.
-   */
-  accepts(command: Command, replyAt: number): boolean;
-  keep(): void;
-  undo(): void;
 }
 
 /** A position in EXEC's reply where the reply of an asynchronous command is inserted later. */
@@ -175,15 +160,9 @@ export class Transactions {
 
   /**
    * Runs EXEC. After DONE, the reply is in the reply buffer, or `session.spliced` completes it later. For BUSY, GATE,
-   * `gateBits` and `attempt`, see `Executor.execute`. A transaction that `guard` rolls back writes no reply.
+   * `gateBits` and `attempt`, see `Executor.execute`.
    */
-  run(
-    session: Session,
-    exec: Command,
-    gateBits: number,
-    attempt: Attempt,
-    guard: TransactionGuard | null = null,
-  ): ExecutionResult {
+  run(session: Session, exec: Command, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, atomicBatch, reply, watches } = this;
     const transaction = session.multi!;
     if (transaction.aborted) {
@@ -215,7 +194,7 @@ export class Transactions {
       atomicBatch.end(reply, exec, mark);
     } else if (session.transactionBody !== null) {
       (this.interactive ??= this.createInteractive()).run(session, exec, reply, modes);
-    } else if (!this.runAll(session, transaction, admission, guard)) {
+    } else if (!this.runAll(session, transaction, admission, attempt.guard)) {
       reply.rewind(mark);
       atomicBatch.abandon();
     } else {
@@ -329,10 +308,11 @@ export class Transactions {
     const start = reply.pos;
     const began = calls.beginCall(session, command, args, CALLER.exec);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);
+    let isErrorCounted = false;
     if (refusal !== null) {
       reply.error(refusal);
     } else if (command.isScript) {
-      this.scripts!.runInside(session, command, args, reply, admission);
+      isErrorCounted = this.scripts!.runInside(session, command, args, reply, admission) === ERROR_COUNTED;
     } else if (command.session !== null) {
       runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands.
@@ -340,7 +320,6 @@ export class Transactions {
     } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
       throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);
     }
-    const isErrorCounted = command.isScript && this.scripts!.isErrorCounted;
     calls.endCall(session, command, args, reply, start, began, CALLER.exec, isErrorCounted);
     return refusal === null;
   }

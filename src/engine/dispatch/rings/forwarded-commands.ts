@@ -68,11 +68,10 @@ export class ForwardedCommands {
    * Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a
    * message, or for the memory that is left.
    */
-  forward(session: Session, command: Command, args: Args, owner: number): boolean {
+  forward(session: Session, command: Command, args: Args, owner: number, tracks: boolean): boolean {
     const { transport, executor, reads, counters } = this.deps;
     const bytes = forwardMessageBytes(args);
     if (bytes > transport.maxMessageBytes(owner) || !canAllocateBuffers(COPIES_PER_MESSAGE * bytes)) return false;
-    const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
     // Free this thread's copies of large values, because the owning worker makes its own.
     executor.ctx.large.dropPrivates();

@@ -6,8 +6,8 @@
  */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
-import type { Attempt } from '../attempt.ts';
-import { type CopyCall, CopyRun, needsSteps, type SteppedCopyDeps } from './stepped-copy.ts';
+import type { Attempt, RoutedCall } from '../attempt.ts';
+import { CopyRun, needsSteps, type SteppedCopyDeps } from './stepped-copy.ts';
 
 /** Runs the cross-shard commands with CommandSpec.copiesValue of one worker. */
 export class SteppedCopies {
@@ -17,8 +17,6 @@ export class SteppedCopies {
   private current: CopyRun | null = null;
   /** The client whose command `current` runs, or null. */
   private client: object | null = null;
-  /** For each waiting call whose value has turned out to be large: how many copies the call has started. */
-  private readonly starts = new WeakMap<CopyCall, number>();
 
   constructor(deps: SteppedCopyDeps, cleanup: DeferredCleanup) {
     this.deps = deps;
@@ -35,14 +33,21 @@ export class SteppedCopies {
 
   /**
    * Works like `Executor.execute`. For a large value, a waiting attempt runs one time slice of the copy. The caller
-   * must then call again with the same `client` and `call` until the result is DONE, or call `cancel`.
+   * must then call again with the same `client` and `progress` until the result is DONE, or call `cancel`.
+   * `copyStarts` counts the copies that the call has started, and is -1 until its value has turned out to be large.
    */
-  execute(client: object, call: CopyCall, gateBits: number, attempt: Attempt): ExecutionResult {
+  execute(
+    client: object,
+    call: RoutedCall,
+    gateBits: number,
+    attempt: Attempt,
+    progress: { copyStarts: number } | null,
+  ): ExecutionResult {
     const { executor, reply } = this.deps;
     if (!this.isRunning(client)) {
       const { command, args, db, noTouch } = call;
       // A queued call is retried after each slice of the running copy, so it must not measure its value again.
-      if (this.starts.has(call) && !this.requestTurn()) {
+      if (progress !== null && progress.copyStarts >= 0 && !this.requestTurn()) {
         if (attempt.priority) executor.latching.leavePriority();
         return BUSY;
       }
@@ -51,10 +56,10 @@ export class SteppedCopies {
       if (!needsSteps(executor.ctx, call))
         return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
       executor.latched.release();
-      if (!attempt.waits) return GATE;
-      const restarts = this.starts.get(call) ?? 0;
+      if (progress === null) return GATE;
+      const restarts = Math.max(progress.copyStarts, 0);
       const hasTurn = this.requestTurn();
-      this.starts.set(call, restarts + Number(hasTurn));
+      progress.copyStarts = restarts + Number(hasTurn);
       if (!hasTurn) return BUSY;
       this.current = new CopyRun(this.deps, { command, args: args.copyOwned(), db, noTouch }, restarts);
       this.client = client;

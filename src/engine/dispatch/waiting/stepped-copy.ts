@@ -22,12 +22,11 @@ import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { GENERATION_BITS, OPEN_PARTS, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
-import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import type { SteppedCopy } from '../../api/command-steps.ts';
 import { ERR } from '../../api/errors.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
-import { type Attempt, waitingAttempt } from '../attempt.ts';
+import { type Attempt, type RoutedCall, waitingAttempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 import { JournalledParts } from './journalled-parts.ts';
 import { SLICE_MS } from './stepped-commands.ts';
@@ -53,26 +52,18 @@ export interface SteppedCopyDeps {
   uptimeMs: () => number;
 }
 
-/** A routed command with CommandSpec.copiesValue whose keys are in different shards. */
-export interface CopyCall {
-  readonly command: Command;
-  readonly args: Args;
-  readonly db: number;
-  readonly noTouch: boolean;
-}
-
 function findKey(ctx: CommandContext, db: number, { buf, starts, ends }: Args, arg: number): number {
   return ctx.spaces[ctx.shardOfArg[arg]].find(db, ctx.hashes[arg], buf, starts[arg], ends[arg]);
 }
 
 /** Returns the destination's database. For an invalid number, which the handler rejects, returns the source's. */
-function destinationDb(ctx: CommandContext, { command, args, db }: CopyCall): number {
+function destinationDb(ctx: CommandContext, { command, args, db }: RoutedCall): number {
   const other = command.spec.otherDatabase?.number(args) ?? -1;
   return other >= 0 && other < ctx.ks.databases ? other : db;
 }
 
 /** Returns true if the call would copy a large value that a key lock can protect. Its latches must be held. */
-export function needsSteps(ctx: CommandContext, call: CopyCall): boolean {
+export function needsSteps(ctx: CommandContext, call: RoutedCall): boolean {
   const { command, args, db } = call;
   const ks = ctx.spaces[ctx.shardOfArg[SOURCE]];
   const h = findKey(ctx, db, args, SOURCE);
@@ -90,7 +81,7 @@ export function needsSteps(ctx: CommandContext, call: CopyCall): boolean {
 export class CopyRun {
   private readonly deps: SteppedCopyDeps;
   private readonly ctx: CommandContext;
-  private readonly call: CopyCall;
+  private readonly call: RoutedCall;
   private readonly from: Keyspace;
   private readonly to: Keyspace;
   /** The handle of the source's key lock, or 0. */
@@ -104,7 +95,7 @@ export class CopyRun {
   private restarts: number;
 
   /** The call must own its arguments. `restarts` is the number of its earlier, cancelled copies. */
-  constructor(deps: SteppedCopyDeps, call: CopyCall, restarts: number) {
+  constructor(deps: SteppedCopyDeps, call: RoutedCall, restarts: number) {
     const { ctx } = deps.executor;
     this.deps = deps;
     this.ctx = ctx;

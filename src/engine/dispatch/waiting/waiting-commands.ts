@@ -10,18 +10,17 @@ import type { LatchPriority } from '../../../../native-free-shm/sync/latch-prior
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
-import { exceptionError } from '../../api/errors.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
 import type { Placement } from '../../api/session/placement.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import {
   BUSY,
   CONFIRM,
+  type CommandResult,
   DONE,
-  type ExecutionResult,
+  ERROR_COUNTED,
   GATE,
   RETRY,
   type Redirect,
@@ -32,29 +31,29 @@ import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
-import type { Scripts } from '../atomic/scripts.ts';
-import { execRefused, type Transactions } from '../atomic/transactions.ts';
+import { execRefused } from '../atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { NO_LATCH_WAIT } from '../command-latches.ts';
+import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, isPostponed, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
-import { usesKeys } from '../modes/session-modes.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
 import { refuseByRights, refuseRemotely } from '../rights.ts';
 import type { ForwardedCommands } from '../rings/forwarded-commands.ts';
 import type { Forward } from '../rings/ring-messages.ts';
 import type { RingTransport } from '../rings/ring-transport.ts';
-import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
-import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
 import type { ReadyKeys } from './ready-keys.ts';
-import { SLICE_MS, StepRun } from './stepped-commands.ts';
+import { SLICE_MS } from './stepped-commands.ts';
 import type { SteppedCopies } from './stepped-copies.ts';
 
 /** A placeholder for the client of a forwarded command, if that client has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
+
+/** A waiting command runs one step of its build per attempt. */
+const ONE_STEP = (): boolean => false;
 
 interface WaitingCommand {
   /** The client's session, or null if another worker forwarded the command. */
@@ -82,10 +81,7 @@ interface WaitingCommand {
   throttled: boolean;
   /** The private blocks into which the command's large values have already been copied. */
   privates: PrivateBlocks | null;
-  /** The value of a long payload, as far as it is built. */
-  build: PayloadBuild | null;
-  /** The steps of the command, once they have begun. */
-  steps: StepRun | null;
+  readonly progress: Progress;
 }
 
 export interface WaitingCommandsDeps {
@@ -98,8 +94,7 @@ export interface WaitingCommandsDeps {
   replies: CommandReplies;
   transport: RingTransport;
   forwarded: ForwardedCommands;
-  transactions: Transactions;
-  scripts: Scripts;
+  strategies: CommandStrategies;
   calls: CallStatistics;
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
@@ -112,8 +107,8 @@ export interface WaitingCommandsDeps {
  * Returns the gate's error for a waiting command, or null. maxmemory is checked only before a payload build starts, so
  * that the partly built value does not cause its own command to be rejected.
  */
-function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
-  if (build === null) return refuseByState(command, facts, bits);
+function refuseWaiting({ command, progress }: WaitingCommand, facts: GateFacts, bits: number): string | null {
+  if (progress.build === null) return refuseByState(command, facts, bits);
   return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
 }
 
@@ -140,7 +135,7 @@ export class WaitingCommands {
    * Parks the session of a command that did not get its latches. `tracks` is true if the keys that it reads are
    * tracked.
    */
-  add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
+  add(session: Session, command: Command, args: Args, tracks: boolean): void {
     this.enqueue(session, command, this.copyArguments(args), tracks);
   }
 
@@ -169,8 +164,7 @@ export class WaitingCommands {
       waitBeganMs: this.deps.executor.latching.beginWait(),
       throttled: false,
       privates: this.deps.executor.ctx.large.detachPrivates(),
-      build: null,
-      steps: null,
+      progress: new Progress(true, ONE_STEP),
     });
     // Schedule an immediate retry, which registers this thread as a waiter on the latches.
     this.deps.transport.pollAgain();
@@ -207,8 +201,7 @@ export class WaitingCommands {
       waitBeganMs: NO_LATCH_WAIT,
       throttled: false,
       privates: null,
-      build: null,
-      steps: null,
+      progress: new Progress(true, ONE_STEP),
     });
   }
 
@@ -292,12 +285,10 @@ export class WaitingCommands {
       return true;
     }
     if (outcome === GATE) transport.pollAgain();
-    if (outcome !== DONE) return !this.keepsWaiting(item, bits);
+    if (outcome === BUSY || outcome === GATE) return !this.keepsWaiting(item, bits);
     this.leavePriority(item);
-    endBuild(executor, item.build, server.cleanup);
-    item.steps?.abandon();
-    this.deps.copies.cancel(item.session);
-    this.answer(item, start);
+    this.deps.strategies.end(item.session, item.progress);
+    this.answer(item, start, outcome === ERROR_COUNTED);
     return true;
   }
 
@@ -308,7 +299,7 @@ export class WaitingCommands {
   private keepsWaiting(item: WaitingCommand, bits: number): boolean {
     const { executor, forwarded } = this.deps;
     const { session } = item;
-    const postpones = item.steps === null && isPostponed(this.flagsOf(item), bits);
+    const postpones = item.progress.steps === null && isPostponed(this.flagsOf(item), bits);
     if (postpones && session === null && forwarded.sendBack(item.sender, item.command, item)) {
       this.abandon(item);
       return false;
@@ -327,9 +318,7 @@ export class WaitingCommands {
   }
 
   private abandon(item: WaitingCommand): void {
-    endBuild(this.deps.executor, item.build, this.deps.server.cleanup);
-    item.steps?.abandon();
-    this.deps.copies.cancel(item.session);
+    this.deps.strategies.end(item.session, item.progress);
     this.deps.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);
@@ -340,7 +329,7 @@ export class WaitingCommands {
     item: WaitingCommand,
     bits: number,
     placement: Placement,
-  ): ExecutionResult | Redirect | typeof RETRY {
+  ): CommandResult | Redirect | typeof RETRY {
     const { session, command, args } = item;
     const verdict = placement.resume(session!, command, args, bits);
     if (typeof verdict === 'string' || verdict === RETRY) return verdict;
@@ -363,8 +352,8 @@ export class WaitingCommands {
     bits: number,
     waitsForPlacement: boolean,
     confirm: Attempt['confirm'] = null,
-  ): ExecutionResult | typeof RETRY {
-    const { executor, reply, facts, server, calls, transactions, latchPriority } = this.deps;
+  ): CommandResult | typeof RETRY {
+    const { executor, reply, facts, server } = this.deps;
     server.users.sync();
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
     const flags = this.flagsOf(item);
@@ -389,20 +378,44 @@ export class WaitingCommands {
       this.leavePriority(item);
       return BUSY;
     }
-    if (item.session !== null) this.reads.begin(item.session, item.tracks);
-    else this.reads.beginForwarded(item.record, item.sender, item.tracks);
+    return this.execute(item, bits, confirm);
+  }
+
+  /** Runs and times one attempt of a command that has passed the gate. */
+  private execute(item: WaitingCommand, bits: number, confirm: Attempt['confirm']): CommandResult | typeof RETRY {
+    const { executor, reply, calls, strategies, copies, latchPriority } = this.deps;
+    const { session, command, args, progress } = item;
+    const strategy = strategies.choose(session, command, args, item.db);
+    // A region may have been split while the command waited.
+    if (strategy === SESSION || (typeof strategy === 'string' && executor.ctx.hasRegions)) return RETRY;
+    if (typeof strategy === 'string') {
+      reply.error(strategy);
+      return DONE;
+    }
     const isFree = this.prioritized === null || this.prioritized === item;
     const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
     if (priority) this.prioritized = item;
-    const began = calls.timing.beginAttempt(item.command);
-    const attempt = waitingAttempt(priority, confirm);
-    const outcome =
-      transaction === null
-        ? this.runAlone(item, bits, attempt)
-        : transactions.run(item.session!, item.command, bits, attempt);
+    const began = calls.timing.beginAttempt(command);
+    executor.ctx.session = session;
+    if (session !== null) this.reads.begin(session, item.tracks);
+    else this.reads.beginForwarded(item.record, item.sender, item.tracks);
+    const outcome = strategies.run(
+      strategy,
+      session,
+      command,
+      args,
+      item,
+      bits,
+      waitingAttempt(priority, confirm),
+      progress,
+    );
     const ms = calls.timing.stop(began);
-    if (outcome === DONE || item.steps !== null || item.build !== null || this.deps.copies.isRunning(item.session))
-      item.spentMs += ms;
+    const hasProgress = progress.steps !== null || progress.build !== null || copies.isRunning(session);
+    if (hasProgress || (outcome !== BUSY && outcome !== GATE)) item.spentMs += ms;
+    if (outcome === GATE && isStepped(strategy)) {
+      item.attempts = 0;
+      this.slices++;
+    }
     if (priority && !latchPriority.requested()) this.prioritized = null;
     return outcome;
   }
@@ -416,64 +429,6 @@ export class WaitingCommands {
     if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
     const user = users.withNumber(clients.userNumber(record));
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args, db);
-  }
-
-  private runAlone(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult | typeof RETRY {
-    const { executor, scripts, reply } = this.deps;
-    const { command, args, db } = item;
-    executor.ctx.session = item.session;
-    if (command.isScript) return scripts.run(item.session!, command, args, reply, bits, attempt);
-    if (item.session?.hasMode && usesKeys(command))
-      return this.deps.transactions.modes.run(item.session, command, args, reply, bits, attempt);
-    const shard = executor.router.route(command, args, db);
-    if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, bits, attempt);
-    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, bits, attempt);
-    if (shard === SEVERAL_SHARDS && command.copiesValue) return this.runWithCopy(item, bits, attempt);
-    if (shard >= SEVERAL_SHARDS) return executor.execute(command, args, reply, db, item.noTouch, bits, attempt);
-    // A region may have been split while the command waited.
-    if (executor.ctx.hasRegions) return RETRY;
-    reply.error(routeError(shard));
-    return DONE;
-  }
-
-  private runWithBuild(item: WaitingCommand, bits: number, { priority, confirm }: Attempt): ExecutionResult {
-    const { executor, reply } = this.deps;
-    item.build ??= beginBuild(executor, item.command, item.args);
-    const attempt = waitingAttempt(priority, confirm, item.build);
-    const outcome = item.build.isDone
-      ? executor.execute(item.command, item.args, reply, item.db, item.noTouch, bits, attempt)
-      : continueBuild(executor, item.build, priority, () => false);
-    if (outcome === GATE) this.endSlice(item);
-    return outcome;
-  }
-
-  private runWithCopy(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult {
-    const outcome = this.deps.copies.execute(item.session!, item, bits, attempt);
-    if (outcome === GATE) this.endSlice(item);
-    return outcome;
-  }
-
-  private runWithSteps(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult {
-    const { executor, reply, server } = this.deps;
-    const { command, args, db } = item;
-    let outcome: ExecutionResult;
-    try {
-      item.steps ??= new StepRun(executor, command, args, reply);
-      outcome = item.steps.advance(db, bits, attempt, () => server.uptimeMs());
-    } catch (error) {
-      reply.error(exceptionError(command.fullName, error));
-      return DONE;
-    }
-    if (outcome === GATE) this.endSlice(item);
-    if (outcome !== DONE) return outcome;
-    executor.router.route(command, args, db);
-    const last = waitingAttempt(attempt.priority, attempt.confirm, null, item.steps.result);
-    return executor.execute(command, args, reply, db, item.noTouch, bits, last);
-  }
-
-  private endSlice(item: WaitingCommand): void {
-    item.attempts = 0;
-    this.slices++;
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {
@@ -491,9 +446,9 @@ export class WaitingCommands {
   }
 
   /** Delivers the reply, which begins at `start` of the reply buffer. */
-  private answer(item: WaitingCommand, start: number): void {
+  private answer(item: WaitingCommand, start: number, isErrorCounted: boolean): void {
     const { session, command, args, spentMs, isRefused } = item;
-    const { reply, replies, forwarded, calls, scripts } = this.deps;
+    const { reply, replies, forwarded, calls } = this.deps;
     if (session === null) {
       // The client's worker counts the reply.
       if (!isRefused)
@@ -502,7 +457,6 @@ export class WaitingCommands {
     }
     if (session.blocked !== null) return session.peer?.waits();
     if (session.isDeferred) return;
-    const isErrorCounted = command.isScript && scripts.isErrorCounted;
     if (isRefused) calls.countRejection(command, reply, start);
     else calls.endParkedCall(session, command, args, reply, start, spentMs, CALLER.client, isErrorCounted);
     replies.finish(session, command, start);

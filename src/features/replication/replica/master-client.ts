@@ -56,6 +56,7 @@ export class MasterClient {
       executor,
       hold: dispatcher.pipelineBatch.runner,
       copies: dispatcher.copies,
+      strategies: dispatcher.strategies,
       calls: dispatcher.calls,
       transactions: dispatcher.transactions,
       scripting,

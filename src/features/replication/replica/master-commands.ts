@@ -20,13 +20,21 @@ import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
 import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
+import {
+  type CommandStrategies,
+  isStepped,
+  PLAIN,
+  Progress,
+  SESSION,
+  type Strategy,
+  TRANSACTION,
+} from '../../../engine/dispatch/command-strategies.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { fitsBatch } from '../../../engine/dispatch/gate.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
-import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
@@ -38,7 +46,6 @@ import type { UnknownTypes } from '../../../server/persistence/loading/unknown-t
 import type { MasterClientState } from '../../../storage/backlog/pending-master-command.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { INTEREST, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
@@ -74,6 +81,7 @@ export interface MasterCommandsDeps {
   readonly executor: Executor;
   readonly hold: PipelineBatchRunner;
   readonly copies: SteppedCopies;
+  readonly strategies: CommandStrategies;
   readonly calls: CallStatistics;
   readonly transactions: Transactions;
   readonly scripting: ScriptRuntime;
@@ -118,8 +126,10 @@ export class MasterCommands implements MasterClientState {
    * applied now.
    */
   private endMs = 0;
-  /** The value being built incrementally for the next command, if that command has a large payload; otherwise null. */
-  private build: PayloadBuild | null = null;
+  private readonly progress = new Progress(false, () => {
+    this.attempts = 0;
+    return this.deps.session.server.uptimeMs() <= this.endMs;
+  });
   /** The command that is executing outside a batch, or null. `replyAt` is the offset of its reply. */
   private running: Command | null = null;
   private replyAt = 0;
@@ -361,7 +371,7 @@ export class MasterCommands implements MasterClientState {
     const mark = (this.replyAt = reply.pos);
     const began = this.suspendedMs === null ? this.beginCall(command, args) : calls.resumeCall(this.suspendedMs);
     this.running = command;
-    const outcome = this.execute(command, args, bits, this.wantsPriority ? WITH_PRIORITY : WITHOUT_PRIORITY);
+    const outcome = this.execute(command, args, bits);
     this.running = null;
     this.suspendedMs = outcome === DONE ? null : calls.suspendCall(began);
     if (outcome !== DONE) return outcome;
@@ -377,66 +387,46 @@ export class MasterCommands implements MasterClientState {
     return calls.beginCall(session, command, args);
   }
 
-  private execute(command: Command, args: Args, bits: number, attempt: Attempt): ExecutionResult {
-    const { transactions, session, reply } = this.deps;
-    if (session.multi !== null)
-      return transactions.run(session, command, bits, attempt, this.errors.areIgnored ? null : this.undo);
-    if (command.fullName === 'replconf') {
+  private execute(command: Command, args: Args, bits: number): ExecutionResult {
+    const { strategies, copies, session, reply } = this.deps;
+    const { progress } = this;
+    let strategy = strategies.choose(session, command, args, session.db);
+    if (typeof strategy === 'string') reply.error(strategy);
+    else if (command.fullName === 'replconf') {
       if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.deps.askedForAck();
-    } else if (command.session !== null) {
-      command.session(session, args, reply);
-    } else {
-      const error = this.applier.route(command, args, session.db, ANY_SHARD);
-      if (error !== null) reply.error(error);
-      else if (hasLongPayload(command, args) && Number.isFinite(this.endMs))
-        return this.runWithBuild(command, args, bits);
-      else if (command.copiesValue && this.deps.executor.ctx.isCrossShard)
-        return this.runWithCopy(command, args, bits, attempt);
-      else return this.applier.apply(command, args, session.db, reply, bits, attempt);
+    } else if (strategy === SESSION) command.session!(session, args, reply);
+    else {
+      // After the link was lost, the remaining input is applied without time slices.
+      if (isStepped(strategy) && !Number.isFinite(this.endMs)) {
+        copies.cancel(session);
+        strategy = PLAIN;
+      }
+      const outcome = strategies.run(
+        strategy,
+        session,
+        command,
+        args,
+        session,
+        bits,
+        this.attemptFor(strategy),
+        progress,
+      );
+      if (outcome === GATE && isStepped(strategy)) this.attempts = 0;
+      if (outcome === BUSY || outcome === GATE) return outcome;
+      strategies.end(session, progress);
     }
     return DONE;
   }
 
-  /**
-   * Runs a command with a large payload, building its value incrementally. Returns GATE if the time slice ends before
-   * the value is complete.
-   */
-  private runWithBuild(command: Command, args: Args, bits: number): ExecutionResult {
-    const { executor, session, reply } = this.deps;
-    const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
-    const built = continueBuild(executor, build, this.wantsPriority, () => {
-      this.attempts = 0;
-      return session.server.uptimeMs() <= this.endMs;
-    });
-    if (built !== DONE) return built;
-    const attempt = waitingAttempt(this.wantsPriority, null, build);
-    const outcome = this.applier.apply(command, args, session.db, reply, bits, attempt);
-    if (outcome === DONE) this.endBuild();
-    return outcome;
-  }
-
-  /** Runs a cross-shard RENAME or COPY. Returns GATE if the time slice ends before a large value has been copied. */
-  private runWithCopy(command: Command, args: Args, bits: number, attempt: Attempt): ExecutionResult {
-    const { copies, session, reply } = this.deps;
-    if (Number.isFinite(this.endMs)) {
-      const outcome = copies.execute(session, { command, args, db: session.db, noTouch: false }, bits, attempt);
-      if (outcome === GATE) this.attempts = 0;
-      return outcome;
-    }
-    copies.cancel(session);
-    return this.applier.apply(command, args, session.db, reply, bits, attempt);
-  }
-
-  private endBuild(): void {
-    endBuild(this.deps.executor, this.build, this.deps.session.server.cleanup);
-    this.build = null;
+  private attemptFor(strategy: Strategy): Attempt {
+    const attempt = this.wantsPriority ? WITH_PRIORITY : WITHOUT_PRIORITY;
+    return strategy === TRANSACTION && !this.errors.areIgnored ? { ...attempt, guard: this.undo } : attempt;
   }
 
   /** Cleans up after the connection is lost, and discards an open transaction. */
   close(): void {
     this.deps.session.leave();
-    this.endBuild();
-    this.deps.copies.cancel(this.deps.session);
+    this.deps.strategies.end(this.deps.session, this.progress);
     this.leavePriority();
   }
 

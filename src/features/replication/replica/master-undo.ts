@@ -6,7 +6,7 @@
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { BatchUndo } from '../../../engine/dispatch/atomic/batch-undo.ts';
-import type { TransactionGuard } from '../../../engine/dispatch/atomic/transactions.ts';
+import type { TransactionGuard } from '../../../engine/dispatch/attempt.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
