@@ -225,7 +225,7 @@ class GeoFinder {
     const limit = this.count > 0 ? this.count : collector.count;
     const nearestFirst = this.order === ORDER.none ? this.count > 0 && !this.isAny : this.order === ORDER.ascending;
     // Skein's own journals and logs are excluded: earlier versions recorded the command after a stable sort.
-    const isFromPeer = ctx.redisVersion > 0 || (ctx.obeysUpstream && !ctx.replaysRecords);
+    const isFromPeer = ctx.origin.redisVersion > 0 || (ctx.origin.obeysUpstream && !ctx.origin.replaysRecords);
     if (!nearestFirst && this.order !== ORDER.descending) collector.inGivenOrder(limit);
     else if (isFromPeer && this.storeKey !== 0 && limit < collector.count) {
       collector.inGivenOrder();

@@ -48,7 +48,7 @@ function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean 
   }
   storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
   // Count the conversion as a change, but emit no keyspace event, because Redis has none for it.
-  ctx.dirty++;
+  ctx.countChanges();
   const { args } = ctx;
   ctx.signalKeyEvent(ks, ctx.db, args.buf, args.starts[2], args.ends[2], null);
   return true;

@@ -169,7 +169,7 @@ function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): 
   const block = ks.largeBlock(h);
   ks.arena.willChange(block === 0 ? h : block);
   rememberCardinality(ks.vBuf, ks.vStart, cardinality);
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /** Fills `union` with the values of all key arguments. Returns false after an error reply. */

@@ -30,12 +30,12 @@ function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void 
     if (typeof word === 'string') effect.argText(word);
     else effect.arg(word, 0, word.length);
   }
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /** Returns true if a shard other than shard 0 is replaying this record. Shard 0 has the same record and applies it. */
 function isDuplicateRecord(ctx: CommandContext): boolean {
-  return ctx.replaysRecords && ctx.commandShards.ids[0] !== 0;
+  return ctx.origin.replaysRecords && ctx.commandShards.ids[0] !== 0;
 }
 
 /**
@@ -56,7 +56,7 @@ function isLoadedViaOtherNode(ctx: CommandContext, code: Buffer): boolean {
  * replay.
  */
 function libraryBudget(ctx: CommandContext): number | null {
-  return ctx.obeysUpstream || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
+  return ctx.origin.obeysUpstream || ctx.origin.replaysRecords ? null : ctx.scripting!.budgetBytes;
 }
 
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -65,7 +65,7 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
   const mayReplace = args.count > 3;
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
-  if (ctx.replaysRecords) return replayLoad(ctx, code, reply);
+  if (ctx.origin.replaysRecords) return replayLoad(ctx, code, reply);
   const loaded = scripting!.libraries.add(code, mayReplace || isLoadedViaOtherNode(ctx, code), libraryBudget(ctx));
   if (typeof loaded === 'string') return reply.error(loaded);
   record(ctx, ['FUNCTION', 'LOAD', 'REPLACE', code]);
@@ -88,7 +88,7 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
     // A missing library is not an error in two cases. A cluster client sends this command to every node, and the first
     // node has already deleted the library for all. And a journal that an earlier version started with CONFIG SET
     // appendonly yes lacks the libraries that existed at that time.
-    const mayBeMissing = ctx.isAtNode || ctx.replaysRecords;
+    const mayBeMissing = ctx.isAtNode || ctx.origin.replaysRecords;
     if (!store.libraries.has(name)) return mayBeMissing ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);
     record(ctx, ['FUNCTION', 'DELETE', args.bytes(2)]);

@@ -55,6 +55,6 @@ function addKey(ctx: CommandContext, shard: number, key: Buffer, value: Buffer):
   effect.argText('SET');
   effect.arg(key, 0, key.length);
   effect.arg(value, 0, value.length);
-  ctx.dirty++;
+  ctx.countChanges();
   return true;
 }

@@ -36,7 +36,7 @@ function isValidFlushMode(args: Args): boolean {
 }
 
 function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
-  ctx.dirty += ctx.flush(ks, db);
+  ctx.countChanges(ctx.flush(ks, db));
   // Clear the feature definitions only together with shard 0, because a replay reads them only from that shard's
   // journal.
   if (db === 0 && ks.shard === 0) ctx.scripting?.store.flushDefinitions();
@@ -59,7 +59,7 @@ export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHDB');
   for (const shard of ctx.commandShards) flushDatabase(ctx, ctx.spaceOf(shard), ctx.db);
-  ctx.dirty++;
+  ctx.countChanges();
   freeSome(ctx, args);
   reply.ok();
 }
@@ -71,7 +71,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     const ks = ctx.spaceOf(shard);
     for (let db = 0; db < ks.databases; db++) flushDatabase(ctx, ks, db);
   }
-  ctx.dirty++;
+  ctx.countChanges();
   freeSome(ctx, args);
   reply.ok();
 }
@@ -98,6 +98,6 @@ export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     ks.swap(a, b);
     ctx.records.swapped(ctx, ks, a, b);
   }
-  ctx.dirty++;
+  ctx.countChanges();
   reply.ok();
 }

@@ -110,7 +110,7 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 function replyDuplicate(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
   replyId(reply, id);
   trimming.idempotent.record(ctx, args, streams, root, id, true);
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /** Records XADD with the generated id and exact trimming. */

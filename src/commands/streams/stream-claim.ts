@@ -110,7 +110,7 @@ function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: Re
 function removeDeletedFromPending(ctx: CommandContext, args: Args, entry: number, entryId: StreamId): void {
   access.streams.groups.acknowledge(access.group, entry);
   effectAcknowledged(ctx, args, KEY, GROUP, entryId);
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /** Writes the entry at the cursor, or with JUSTID only its id. */
@@ -149,7 +149,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   reply.arrayBefore(mark, claimed);
   if (!isAhead) return;
   effectGroup(ctx, args, KEY, GROUP, access.streams, access.group);
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /**
@@ -172,7 +172,7 @@ function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   entry = groups.deliver(group, entry, consumer, id, deliveredMs, after);
   groups.setActiveMs(consumer, ctx.usedMs);
   effectClaim(ctx, args, KEY, GROUP, streams, group, entry);
-  ctx.dirty++;
+  ctx.countChanges();
   return true;
 }
 

@@ -136,7 +136,7 @@ export function xackdel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     outcomes[i] = OUTCOME.missing;
     if (entry === 0) continue;
     groups.acknowledge(group, entry);
-    ctx.dirty++;
+    ctx.countChanges();
     if (references === REFERENCES.drop) groupReferences.drop(id);
     const isKept = references === REFERENCES.protect && groupReferences.isReferenced(id);
     outcomes[i] = isKept ? OUTCOME.kept : OUTCOME.deleted;

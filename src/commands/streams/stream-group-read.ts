@@ -258,7 +258,7 @@ function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: Re
     entries++;
   }
   effectGroup(ctx, args, key, request.group, streams, group);
-  ctx.dirty++;
+  ctx.countChanges();
   return entries;
 }
 
@@ -292,7 +292,7 @@ function replyHistory(ctx: CommandContext, args: Args, reply: ReplyWriter): void
       replyEntry(reply, streams.cursor);
       groups.deliver(group, entry, consumer, start, ctx.nowMs, pending.entries.times(entry) + 1);
       effectClaim(ctx, args, key, request.group, streams, group, entry);
-      ctx.dirty++;
+      ctx.countChanges();
     } else {
       reply.array(2);
       replyId(reply, start);

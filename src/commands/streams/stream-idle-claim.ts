@@ -69,7 +69,7 @@ export function claimIdle(
     effectClaim(ctx, args, key, groupName, streams, group, entry);
   }
   if (entries.length > 0) groups.setActiveMs(consumer, ctx.usedMs);
-  ctx.dirty += entries.length;
+  ctx.countChanges(entries.length);
 }
 
 /**

@@ -94,5 +94,5 @@ export function xnack(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   }
   reply.integer(nacked);
   // As in Redis, there is no keyspace event.
-  ctx.dirty += nacked;
+  ctx.countChanges(nacked);
 }

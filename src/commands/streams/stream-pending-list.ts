@@ -143,6 +143,6 @@ export function xack(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     acknowledged++;
   }
   // As in Redis, there is no keyspace event.
-  ctx.dirty += acknowledged;
+  ctx.countChanges(acknowledged);
   reply.integer(acknowledged);
 }

@@ -118,7 +118,7 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
   if (!ctx.reserve(streams.producers.growthBytes(own, producer, idempotentId))) return reply.error(ERR.OOM);
   recordId(ctx, args, streams, root, producer, idempotentId, id, isSame);
   reply.ok();
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 /**
@@ -175,7 +175,7 @@ function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: nu
   const next = producers.create(duration, maxIds);
   streams.setProducers(root, next);
   effectLimits(ctx, args, streams, root);
-  ctx.dirty++;
+  ctx.countChanges();
   if (own === 0) return true;
   for (const which of [IDS_ADDED_F64, DUPLICATES_F64]) producers.addToTotal(next, which, producers.total(own, which));
   ctx.ks.values.drop(TYPE_STREAM, own, DETACHED_PRODUCERS);

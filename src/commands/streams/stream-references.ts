@@ -71,7 +71,7 @@ export class GroupReferences implements TrimFilter {
       const entry = groups.pending.find(groups.pendingOf(group), id);
       if (entry === 0) continue;
       groups.acknowledge(group, entry);
-      this.ctx.dirty++;
+      this.ctx.countChanges();
       this.dropped[i] ??= new StreamIdList();
       this.dropped[i].add(id);
     }

@@ -75,22 +75,16 @@ export class LocalReads {
     const usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
     const spaces = readOnlySpaces(shared, hasher, limits, usage);
     this.settings = new SettingsStore(settings);
-    const parts = {
-      spaces,
+    const headers = shared.shards.map(({ header }) => new ShardHeader(header));
+    const deps = {
+      access: { spaces, headers, shardOfSlot: new Uint8Array(shared.slots), process: new Int32Array(shared.process) },
       settings: new CommandSettings(this.settings, { limits, usage }),
-      shardOfSlot: new Uint8Array(shared.slots),
+      counters: new Float64Array(COUNTER_NAMES.length),
       args: new Args(),
       reply: this.reply,
+      random32: quickRandom32,
     };
-    const ctx = new ReadOnlyContext(
-      { ...parts, counters: new Float64Array(COUNTER_NAMES.length), random32: quickRandom32 },
-      reporter,
-    );
-    const headers = shared.shards.map(({ header }) => new ShardHeader(header));
-    ctx.process = new Int32Array(shared.process);
-    ctx.headerWords = headers.map(({ i32 }) => i32);
-    ctx.headerTimes = headers.map(({ f64 }) => f64);
-    this.ctx = ctx;
+    const ctx = (this.ctx = new ReadOnlyContext(deps, reporter));
     this.router = new ShardRouter(ctx, hasher);
     this.reporter = reporter;
     this.calls = new CallReporter(admission, this.settings, wallMs);
@@ -171,7 +165,7 @@ export class LocalReads {
   private read(command: Command, args: Args, db: number, clockMs: number): boolean {
     const { ctx, reply } = this;
     const { ids, count } = ctx.commandShards;
-    if (!stateAllowsAttachedRead(ctx.process![PROCESS.state])) return false;
+    if (!stateAllowsAttachedRead(ctx.process[PROCESS.state])) return false;
     let nowMs = clockMs;
     let isJournalled = false;
     for (let i = 0; i < count; i++) {

@@ -5,7 +5,7 @@
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
-import { CommandContext, type CommandContextDeps } from '../../engine/api/command-context.ts';
+import { OperationContext, type OperationContextDeps } from '../../engine/api/operation-context.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SHARD_F64, type SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -54,10 +54,10 @@ export function readOnlySpaces(
  * The command context for local reads. It never deletes expired data, and it reports key accesses to the server instead
  * of updating the usage bits.
  */
-export class ReadOnlyContext extends CommandContext {
+export class ReadOnlyContext extends OperationContext {
   private readonly reporter: ReadReporter;
 
-  constructor(deps: CommandContextDeps, reporter: ReadReporter) {
+  constructor(deps: OperationContextDeps, reporter: ReadReporter) {
     super(deps);
     this.reporter = reporter;
     this.mayBlock = false;

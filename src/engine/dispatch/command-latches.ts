@@ -9,7 +9,7 @@ import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
-import type { CommandContext } from '../api/command-context.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { BatchWidth } from './batch-width.ts';
 
@@ -20,7 +20,7 @@ const LATCH_HOLDS = COUNTER.latchHolds;
 export const NO_LATCH_WAIT = -1;
 
 export interface CommandLatchDeps {
-  ctx: CommandContext;
+  ctx: OperationContext;
   latched: LatchSet;
   latchPriority: LatchPriority;
   /** This thread's doorbell. */
@@ -38,7 +38,7 @@ export class CommandLatches {
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
    */
   keepsPriority = false;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly doorbell: Doorbell;
   private readonly queued: Latch[];
   private readonly uptimeMs: () => number;

@@ -13,8 +13,8 @@ import { FIRST_WORKER, type SharedMemory } from '../../storage/shard/shared-memo
 import { WaiterQueues } from '../../storage/shard/waiter-queues.ts';
 import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
-import { CommandContext } from '../api/command-context.ts';
 import type { CommandSettings } from '../api/command-settings.ts';
+import { OperationContext } from '../api/operation-context.ts';
 import { JournalSink } from '../api/records/journal-sink.ts';
 import type { RecordSink } from '../api/records/record-sink.ts';
 import { StreamSink } from '../api/records/stream-sink.ts';
@@ -81,7 +81,7 @@ export interface WorkerDeps {
   ) => ServerContext;
   /** Called with the duration of each eviction cycle, in ms. */
   recordEviction?: (ms: number) => void;
-  /** Creates record sinks in addition to the journals. Called once for each CommandContext. */
+  /** Creates record sinks in addition to the journals. Called once for each OperationContext. */
   otherSinks?: () => RecordSink[];
   /** The replication stream, or null if there can be no replicas (tests). */
   replication?: StreamLog | null;
@@ -91,7 +91,7 @@ export interface WorkerDeps {
 
 /** The components that execute commands on one thread. */
 export interface Engine {
-  readonly ctx: CommandContext;
+  readonly ctx: OperationContext;
   readonly executor: Executor;
   readonly pipeline: PipelineReader;
   readonly watches: Watches;
@@ -118,11 +118,8 @@ export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
   return {
     ...deps,
     latched: access.latched,
-    headers: access.headers,
-    versions: access.versions,
     snapshots: access.snapshots,
     pageDiscarder,
-    process: access.process,
     latchPriority: access.latchPriority,
     doorbell: access.doorbells[FIRST_WORKER + rings.worker],
     hasher: new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
@@ -135,7 +132,7 @@ export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
   };
 }
 
-/** Creates the sinks of records, for one CommandContext. To add a sink, add it here. */
+/** Creates the sinks of records, for one OperationContext. To add a sink, add it here. */
 function recordSinks({ journals, commands, otherSinks }: WorkerDeps): RecordSink[] {
   return [new JournalSink(journals, commands), ...(otherSinks?.() ?? [])];
 }
@@ -145,7 +142,7 @@ function streamSink({ replication }: WorkerDeps): StreamSink | undefined {
 }
 
 /** See ServerContext.propagate. */
-function propagator(ctx: CommandContext): ServerContext['propagate'] {
+function propagator(ctx: OperationContext): ServerContext['propagate'] {
   const { stream } = ctx.records;
   return ({ server, db, isExecuting }, name, args, first) => {
     const isRecorded = isExecuting ? ctx.records.isStreaming : server.replication.isOpen;
@@ -158,13 +155,15 @@ function propagator(ctx: CommandContext): ServerContext['propagate'] {
 /** Creates and connects the engine of one thread: its contexts, executor, dispatcher and evictor. */
 export function createWorker(deps: WorkerDeps): Engine {
   const { access, interests, clients, pushes, rings, cleanup } = deps;
-  const ctx = new CommandContext({
-    ...deps,
-    spaces: access.spaces,
-    shardOfSlot: access.shardOfSlot,
-    sinks: recordSinks(deps),
-    stream: streamSink(deps),
-  });
+  const newContext = (servesFor?: OperationContext): OperationContext =>
+    new OperationContext({
+      ...deps,
+      sinks: recordSinks(deps),
+      stream: streamSink(deps),
+      reads: pushes.reads,
+      servesFor,
+    });
+  const ctx = newContext();
   access.latched.fail = deps.fail;
   const shared = executorDeps(deps);
   const executor = new Executor({ ...shared, ctx });
@@ -180,15 +179,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     schedule: deps.scheduleBlocked,
   });
   // Blocked clients need a context of their own, because they are served while another command runs.
-  const serving = new CommandContext({
-    ...deps,
-    spaces: access.spaces,
-    shardOfSlot: access.shardOfSlot,
-    sinks: recordSinks(deps),
-    stream: streamSink(deps),
-    modified: ctx.modified,
-    keyChanges: ctx.keyChanges,
-  });
+  const serving = newContext(ctx);
   const readyKeys = new ReadyKeys({
     queues,
     clients,
@@ -200,12 +191,7 @@ export function createWorker(deps: WorkerDeps): Engine {
   });
   const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
   const reports = new DeferredReports();
-  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries, reports);
-  for (const one of [ctx, serving]) {
-    one.listeners = listeners;
-    one.reads = pushes.reads;
-    one.scripting = deps.scripting;
-  }
+  ctx.listeners = serving.listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries, reports);
   const readViews = new ClientViews(access, executor, cleanup, () => rings.wakeSelf());
   const server = deps.makeContext({
     readViews,
@@ -256,7 +242,6 @@ export function createWorker(deps: WorkerDeps): Engine {
     localExpiries,
     usePlacement(placement) {
       ctx.placement = serving.placement = server.placement = dispatcher.placement = placement;
-      ctx.isAdmitted = true;
     },
     useLedger(ledger) {
       executor.batch.replies = ledger;

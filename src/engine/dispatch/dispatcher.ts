@@ -188,12 +188,13 @@ export class Dispatcher {
     const changes = this.counters[CHANGES];
     try {
       const result = this.checkAndRun(session, command, args);
-      if (ASSERTS_LATCHES) this.executor.latched.assertNone('after a command');
+      if (ASSERTS_LATCHES) this.executor.assertIdle('after a command');
       return result;
     } catch (error) {
       // Rethrow if data changed or a latch is held: an error reply would wrongly claim that nothing changed
       // (rule "half a change ends the process").
       if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
+      this.executor.ctx.exit();
       return this.answerFailure(session, command, error, start);
     }
   }
@@ -273,9 +274,10 @@ export class Dispatcher {
     const shard = isBatch ? -1 : this.countSingleShard(session);
     const mayForward = strategy === PLAIN && shard >= 0 && !command.runsOnClientThread;
     if (mayForward && this.isForwarded(shard)) return this.forward(session, command, args, shard, tracks);
-    this.executor.ctx.session = session;
-    this.pushes.reads.begin(session, tracks);
+    const { ctx } = this.executor;
+    ctx.enter(session, tracks);
     const outcome = strategies.run(strategy, session, command, args, session, bits, FIRST_ATTEMPT, null);
+    ctx.exit();
     if (outcome === BUSY && mayForward) return this.forward(session, command, args, shard, tracks);
     if (outcome === BUSY || outcome === GATE) return this.wait(session, command, args, tracks);
     if (isBatch) return this.endAtomicBatch(session, command, args, start, began, outcome === ERROR_COUNTED);
@@ -371,16 +373,12 @@ export class Dispatcher {
     const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
     // EXEC and DISCARD need latches to remove the client's watches, so they must wait for the script.
     if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
-    const { ctx } = this.executor;
-    const running = ctx.session;
     const start = this.reply.pos;
     try {
       return this.checkAndRun(session, command, args);
     } catch (error) {
       // Any latches that this thread holds belong to the script, and no command that is allowed here changes data.
       return this.answerFailure(session, command, error, start);
-    } finally {
-      ctx.session = running;
     }
   }
 

@@ -24,23 +24,14 @@ import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
-import {
-  INTEREST,
-  PROCESS,
-  PROCESS_BITS,
-  SHARD,
-  SHARD_F64,
-  type ShardHeader,
-} from '../../storage/shard/shared-memory.ts';
+import { INTEREST, PROCESS, PROCESS_BITS, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../api/budget.ts';
 import type { Command, CommandTable } from '../api/command.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import { CommandError } from '../api/command-error.ts';
 import type { Prepared } from '../api/command-steps.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import type { LargeValues } from '../api/large-values.ts';
-import { KeyVersions } from '../api/records/key-versions.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../api/session/verdict.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
@@ -86,12 +77,8 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   fail: (error: unknown) => never;
   commands: CommandTable;
   journals: readonly Journal[];
-  headers: readonly ShardHeader[];
-  /** The shared words of the process, indexed by PROCESS. */
-  process: Int32Array;
   hasher: HalfSipHash;
   interests: readonly InterestTable[];
-  versions: readonly ShardVersions[];
   /** Another executor's BatchEffects, to be shared if both executors run commands of the same batches. */
   batch?: BatchEffects;
   /** The memory budget, which the executors of a thread share. */
@@ -104,9 +91,9 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   awaitShardTime?: () => void;
 }
 
-/** Runs routed data commands under the latches of their shards, in one CommandContext. */
+/** Runs routed data commands under the latches of their shards, in one OperationContext. */
 export class Executor {
-  readonly ctx: CommandContext;
+  readonly ctx: OperationContext;
   readonly commands: CommandTable;
   readonly router: ShardRouter;
   readonly latching: CommandLatches;
@@ -128,7 +115,6 @@ export class Executor {
   private readonly awaitShardTime: (() => void) | undefined;
   private readonly journals: readonly Journal[];
   private readonly huge: HugeWrites;
-  private readonly headers: readonly ShardHeader[];
   private readonly stateWords: Int32Array;
   private readonly fail: (error: unknown) => never;
   /** The error reply to send after `reserve` has returned false. */
@@ -147,10 +133,9 @@ export class Executor {
     this.latching = new CommandLatches(deps);
     this.latched = deps.latched;
     this.locks = new KeyLocks(ctx, this.router, deps.interests);
-    this.batch = deps.batch ?? new BatchEffects(deps.headers.length);
+    this.batch = deps.batch ?? new BatchEffects(ctx.shards);
     this.shown = new ShownKeys(ctx, deps.journals, this.router, this.batch);
-    ctx.versions = new KeyVersions(ctx, deps.versions, deps.process);
-    this.versioned = new VersionedCommands(this, ctx.versions);
+    this.versioned = new VersionedCommands(this, ctx.versions!);
     this.sharedReads = new SharedReads(this);
     this.memory = deps.memory;
     this.usage = ctx.ks.usage;
@@ -159,12 +144,10 @@ export class Executor {
     this.awaitJournal = deps.awaitJournal;
     this.fail = deps.fail;
     this.journals = deps.journals;
-    this.headers = deps.headers;
-    this.f64s = ctx.headerTimes = deps.headers.map((header) => header.f64);
+    this.f64s = ctx.headerTimes;
     this.time = new ShardTime(deps, this.f64s);
     this.awaitShardTime = deps.awaitShardTime;
-    this.stateWords = ctx.process = deps.process;
-    ctx.headerWords = deps.headers.map((header) => header.i32);
+    this.stateWords = ctx.process;
   }
 
   // ---- a single command
@@ -251,7 +234,7 @@ export class Executor {
    * Runs `change` as one operation on the shards from `first` to `end` - 1, for work that is not a command. The caller
    * holds all latches (`underAllLatches`).
    */
-  runUnderAllLatches({ first, end }: ShardRange, change: (ctx: CommandContext) => void): void {
+  runUnderAllLatches({ first, end }: ShardRange, change: (ctx: OperationContext) => void): void {
     const { ctx } = this;
     this.latched.borrowAll(() => {
       ctx.commandShards.select((shard) => shard >= first && shard < end);
@@ -265,6 +248,12 @@ export class Executor {
   publishBackground(): void {
     this.ctx.stageEffects(null);
     this.publish();
+  }
+
+  /** Asserts that no operation is running. `moment` is appended to the error message, as in "after a command". */
+  assertIdle(moment: string): void {
+    this.latched.assertNone(moment);
+    this.ctx.assertExited(moment);
   }
 
   // ---- latches
@@ -387,7 +376,7 @@ export class Executor {
       deniable &&
       this.memory.maxBytes !== 0 &&
       !ctx.inScript &&
-      !ctx.obeysUpstream &&
+      !ctx.origin.obeysUpstream &&
       !isBuilt &&
       (this.isInQueuedExec
         ? this.memory.isContainerFull(-this.large.privateBytes)
@@ -395,7 +384,7 @@ export class Executor {
     ) {
       return this.refuse(ERR.OVER_MAXMEMORY);
     }
-    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysUpstream && !this.isInQueuedExec) {
+    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.origin.obeysUpstream && !this.isInQueuedExec) {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
@@ -467,8 +456,8 @@ export class Executor {
     const ctx = this.ctx;
     // During a replay, the caller terminates the process with a message that names the record. If the shards were
     // marked, the acceptor could terminate it first, without that message.
-    if (!ctx.replaysRecords)
-      for (let i = 0; i < ctx.commandShards.count; i++) this.headers[ctx.commandShards.ids[i]].i32[SHARD.poisoned] = 1;
+    if (!ctx.origin.replaysRecords)
+      for (let i = 0; i < ctx.commandShards.count; i++) ctx.headerWords[ctx.commandShards.ids[i]][SHARD.poisoned] = 1;
     this.fail(error);
   }
 
@@ -555,7 +544,7 @@ export class Executor {
 
   /** True while a journal is being replayed. A replay runs at time 0, regardless of the system clock. */
   private get isReplay(): boolean {
-    return this.ctx.replaysRecords && !this.ctx.obeysUpstream;
+    return this.ctx.origin.replaysRecords && !this.ctx.origin.obeysUpstream;
   }
 
   /**

@@ -65,7 +65,7 @@ export class LocalExpiries {
     // time (rule "time per shard").
     const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
     // After a promotion to master, regular expiry handles all keys.
-    if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
+    if ((this.executor.ctx.process[PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
     const before = this.expiries.size;
     const endMs = this.uptimeMs() + SWEEP_MS;
     this.cursor ??= this.expiries.entries();
@@ -105,8 +105,8 @@ export class LocalExpiries {
   private mayRemove({ shard }: Keyspace): boolean {
     const { process, headerWords } = this.executor.ctx;
     return (
-      (process![PROCESS.state] & (LOADING_BITS | WAIT_BITS | STATE.shuttingDown)) === 0 &&
-      process![PROCESS.expiryPaused] === 0 &&
+      (process[PROCESS.state] & (LOADING_BITS | WAIT_BITS | STATE.shuttingDown)) === 0 &&
+      process[PROCESS.expiryPaused] === 0 &&
       (headerWords[shard][SHARD.interest] & INTEREST.settling) === 0
     );
   }

@@ -7,7 +7,7 @@ import { HASH_EVENT, type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspa
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
-import type { ChangeListeners, CommandContext } from '../api/command-context.ts';
+import type { ChangeListeners, OperationContext } from '../api/operation-context.ts';
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
@@ -43,7 +43,7 @@ export class ModificationNotifier implements ChangeListeners {
     this.readyKeys = readyKeys;
   }
 
-  flushing(ctx: CommandContext, ks: Keyspace, db: number): void {
+  flushing(ctx: OperationContext, ks: Keyspace, db: number): void {
     if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].flushing(db);
     this.pushes.changes.forgetShard(ks.shard);
     const { anyTracking } = this.pushes.changes;
@@ -54,14 +54,14 @@ export class ModificationNotifier implements ChangeListeners {
     ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
   }
 
-  swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+  swapping(ctx: OperationContext, ks: Keyspace, a: number, b: number): void {
     if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].swapping(a, b, ctx.nowMs);
     if (!waitersIn(ctx, ks.shard)) return;
     if (this.readyKeys.swapping(ks.shard, a, b)) recordReady(ctx, ks, a);
     if (b < ks.databases && this.readyKeys.swapping(ks.shard, b, a)) recordReady(ctx, ks, b);
   }
 
-  touched(ctx: CommandContext): void {
+  touched(ctx: OperationContext): void {
     const { modified } = ctx;
     let hash = 0;
     let invalidatedBy = Number.NaN;
@@ -79,7 +79,7 @@ export class ModificationNotifier implements ChangeListeners {
       if (this.watchesIn(ctx, ks.shard))
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
-      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysUpstream)
+      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.origin.obeysUpstream)
         this.localExpiries.record(ks, modified.dbs[i], hash, modified.bytes, start, end);
       const by = isByServer(event) ? -1 : this.pushes.reads.client;
       this.pushes.changes.changed(
@@ -103,7 +103,7 @@ export class ModificationNotifier implements ChangeListeners {
     this.readyKeys.serve();
   }
 
-  missed(ctx: CommandContext, ks: Keyspace, arg: number): void {
+  missed(ctx: OperationContext, ks: Keyspace, arg: number): void {
     const { args, db } = ctx;
     const { signalsMisses } = ctx.settings;
     if (signalsMisses) this.reports.enforceLimit(args.length(arg));
@@ -119,7 +119,7 @@ export class ModificationNotifier implements ChangeListeners {
     this.pushes.changes.changed(shard, db, LIFECYCLE_EVENT.keymiss, 0, buf, start, end, -1);
   }
 
-  private watchesIn(ctx: CommandContext, shard: number): boolean {
+  private watchesIn(ctx: OperationContext, shard: number): boolean {
     return (ctx.headerWords[shard][SHARD.interest] & INTEREST.watches) !== 0;
   }
 }
@@ -130,10 +130,10 @@ function isByServer(event: KeyEvent | null): boolean {
 }
 
 /** Signals a placeholder key, so that `touched` is called and serves the blocked clients. */
-function recordReady(ctx: CommandContext, ks: Keyspace, db: number): void {
+function recordReady(ctx: OperationContext, ks: Keyspace, db: number): void {
   ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
 }
 
-function waitersIn(ctx: CommandContext, shard: number): boolean {
+function waitersIn(ctx: OperationContext, shard: number): boolean {
   return (ctx.headerWords[shard][SHARD.interest] & INTEREST.waiters) !== 0;
 }

@@ -24,8 +24,8 @@ import { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import { NOTHING_PREPARED } from '../api/command-steps.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import type { Session } from '../api/session/session.ts';
 import { DONE } from '../api/session/verdict.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
@@ -56,7 +56,7 @@ export class PipelineBatchRunner {
   /** The offset of the last command's reply in the reply buffer. */
   lastReplyAt = 0;
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly reply: ReplyWriter;
   private readonly latches: readonly Latch[];
   private readonly calls: CallStatistics;
@@ -112,7 +112,6 @@ export class PipelineBatchRunner {
    */
   begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
     const { executor, ctx, wanted } = this;
-    ctx.reads?.begin(session, false);
     const result = isShared
       ? executor.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
       : executor.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
@@ -165,7 +164,7 @@ export class PipelineBatchRunner {
       continues =
         !this.latches[args.keyShard].isContended() &&
         executor.isStateUnchanged(gateBits) &&
-        ((ctx.listening & WAITERS) === 0 || this.canContinueAfterServing(session)) &&
+        ((ctx.listening & WAITERS) === 0 || this.isShared || executor.isShardUnchanged(args.keyShard)) &&
         batchedCalls.timedMs <= MAX_MS &&
         reply.pos <= stopAt;
     }
@@ -182,13 +181,6 @@ export class PipelineBatchRunner {
     ctx.beginNext(args);
     if (ctx.rules !== null) executor.touchByDurabilityRule(command, args);
     return executor.runAndPublish(command, args, this.reply, this.isShared, NOTHING_PREPARED);
-  }
-
-  /** Returns true if the batch can continue after a command that may have served blocked clients. */
-  private canContinueAfterServing(session: Session): boolean {
-    // Serving a blocked client switched read tracking to that client, so switch it back to this session.
-    this.ctx.reads?.begin(session, false);
-    return this.isShared || this.executor.isShardUnchanged(this.wanted.ids[0]);
   }
 
   /** Releases the latches, and completes the accounting of the commands from index `from` to `to` - 1. */

@@ -15,7 +15,7 @@
  */
 
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../api/command-context.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
 import type { BatchWidth } from './batch-width.ts';
@@ -50,7 +50,7 @@ export interface PipelineBatchDeps extends PipelineBatchRunnerDeps {
 /** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
 export class PipelineBatch {
   readonly runner: PipelineBatchRunner;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly facts: GateFacts;
   private readonly width: BatchWidth;
   private readonly host: PipelineHost;
@@ -79,7 +79,9 @@ export class PipelineBatch {
     if (!this.admits(session, bits)) return 0;
     let end = this.qualifiedEnd(session, pipeline, from, bits);
     for (let i = from; host.ringMode && i < end; i++) if (host.isForwarded(args[i].keyShard)) end = i;
+    this.ctx.enter(session);
     const next = this.runBatches(session, pipeline, from, end, stopAt, bits);
+    this.ctx.exit();
     pipeline.hasBatchFailed = next === from && end > from;
     this.countUses(session, pipeline, from, next);
     return next - from;

@@ -1,7 +1,7 @@
 /**
  * Applies records: commands that were already executed earlier or on another server, and that the gate must therefore
  * not reject. They come from journals, Redis's files, a master's replication stream, a durability provider's log, or an
- * imported slot. Only this class sets the CommandContext flags that mark a command as a record.
+ * imported slot.
  *
  * The caller reads the records, interprets error replies, and decides when to retry.
  */
@@ -11,65 +11,43 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
 import { NOTHING_PREPARED } from '../api/command-steps.ts';
+import type { Origin } from '../api/origin.ts';
+import type { Session } from '../api/session/session.ts';
 import type { ExecutionResult } from '../api/session/verdict.ts';
 import type { Attempt } from './attempt.ts';
 import type { Executor } from './executor.ts';
 import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 
-/** The origin of records. It determines which clock they run with, and whether they are passed on to the sinks. */
-export interface RecordSource {
-  /**
-   * True if the records are already persisted: they run on a dedicated executor without sinks or clients. If false,
-   * they run on the executor that also serves clients.
-   */
-  readonly isStored: boolean;
-  /** True if another server decides when keys expire. If false, no key expires, because the records run at time 0. */
-  readonly isFollowed: boolean;
-}
-
-/** A file that is loaded while no command runs. */
-export const FROM_FILE: RecordSource = { isStored: true, isFollowed: false };
-/** A replicated log that is applied while clients read. */
-export const FROM_LOG: RecordSource = { isStored: true, isFollowed: true };
-/** Records from another server. They are also written to this server's journals. */
-export const FROM_SERVER: RecordSource = { isStored: false, isFollowed: true };
-
 /** The shard number of a record that may use any shard. */
 export const ANY_SHARD = -1;
 
-/** Routes and runs the records of one source on an executor, without the gate. */
+/** Routes and runs the records of one origin on an executor, without the gate. */
 export class RecordApplier {
   private readonly executor: Executor;
-  private readonly source: RecordSource;
-  private readonly redisVersion: number;
+  private readonly origin: Origin;
 
   /**
-   * If `source.isStored`, `executor` is dedicated to records from now on. Otherwise it applies records only between
-   * `beginTurn` and `endTurn`. For `redisVersion`, see CommandContext.
+   * If `origin.replaysRecords`, `executor` is dedicated to records from now on. Otherwise it applies records only between
+   * `beginTurn` and `endTurn`.
    */
-  constructor(executor: Executor, source: RecordSource, redisVersion = 0) {
+  constructor(executor: Executor, origin: Origin) {
     this.executor = executor;
-    this.source = source;
-    this.redisVersion = redisVersion;
-    if (source.isStored) this.beginTurn();
+    this.origin = origin;
+    if (origin.replaysRecords) executor.ctx.dedicateTo(origin);
   }
 
-  beginTurn(): void {
-    const { ctx } = this.executor;
-    ctx.replaysRecords = this.source.isStored;
-    ctx.obeysUpstream = this.source.isFollowed;
-    ctx.redisVersion = this.redisVersion;
+  /** `session` represents the server that sends the records, or is null. */
+  beginTurn(session: Session | null): void {
+    this.executor.ctx.enter(session, false, this.origin);
   }
 
   /**
    * Switches the executor back to client commands. Clears the batch effects, so that no reply waits for the records.
    */
   endTurn(): void {
-    const { ctx, batch } = this.executor;
-    ctx.obeysUpstream = false;
-    ctx.redisVersion = 0;
-    batch.clear();
+    this.executor.ctx.exit();
+    this.executor.batch.clear();
   }
 
   /**
@@ -96,7 +74,17 @@ export class RecordApplier {
     gateBits: number,
     attempt: Attempt,
   ): ExecutionResult {
-    return this.executor.execute(command, args, reply, db, !this.source.isFollowed, gateBits, attempt);
+    return this.executor.execute(command, args, reply, db, !this.origin.obeysUpstream, gateBits, attempt);
+  }
+
+  /**
+   * Begins one operation for the records of a log entry, under latches that the caller holds. The records run at time 0,
+   * and `usedMs` becomes the access time of their keys.
+   */
+  beginHeld(reply: ReplyWriter, usedMs: number): void {
+    const { ctx } = this.executor;
+    ctx.loadedMs = usedMs;
+    ctx.begin(ctx.args, reply, 0, 0, false);
   }
 
   /**

@@ -8,8 +8,8 @@ import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import type { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import { ERR } from '../api/errors.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import { type CommandInfo, REACH } from '../api/spec/command-info.ts';
 import { keyPositions } from '../api/spec/command-keys.ts';
 import { SHARD_CHOICE } from '../api/spec/spec.ts';
@@ -29,11 +29,11 @@ export function routeError(outcome: number): string {
   return `ERR key is too long: ${MAX_KEY_BYTES} bytes at most`;
 }
 
-/** Routes commands to their shards, and stores the result in one CommandContext. It needs no latch. */
+/** Routes commands to their shards, and stores the result in one OperationContext. It needs no latch. */
 export class ShardRouter {
   /** The indexes of the key arguments that `keysOf` has found. */
   keyArgs = new Int32Array(64);
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly hasher: HalfSipHash;
   private readonly shards: number;
   private readonly needsSlots: boolean;
@@ -42,7 +42,7 @@ export class ShardRouter {
   private readonly needed = new ShardSet();
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
 
-  constructor(ctx: CommandContext, hasher: HalfSipHash) {
+  constructor(ctx: OperationContext, hasher: HalfSipHash) {
     this.ctx = ctx;
     this.selected = ctx.commandShards;
     this.hasher = hasher;

@@ -19,7 +19,7 @@ import type { Args } from '../../resp/args.ts';
 import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
-import type { CommandContext } from '../api/command-context.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import { MAX_HISTORY_BLUR_MS } from '../api/records/key-history.ts';
 
 /** If the clock is set back by no more than this, a shard's time simply stays frozen until the clock has caught up. */
@@ -28,9 +28,7 @@ export const TOLERANCE_MS = 50;
 export const DELETION_TIMEOUT_MS = 2000;
 
 export interface ShardTimeDeps {
-  ctx: CommandContext;
-  /** The process-wide shared words, indexed by PROCESS. */
-  process: Int32Array;
+  ctx: OperationContext;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
   uptimeMs: () => number;
@@ -74,11 +72,11 @@ export class ShardTime {
    */
   get appliesRecords(): boolean {
     const { ctx } = this.deps;
-    return ctx.obeysUpstream && (ctx.replaysRecords || this.isReplica);
+    return ctx.origin.obeysUpstream && (ctx.origin.replaysRecords || this.isReplica);
   }
 
   private get isReplica(): boolean {
-    return (this.deps.process[PROCESS.state] & STATE.replica) !== 0;
+    return (this.deps.ctx.process[PROCESS.state] & STATE.replica) !== 0;
   }
 
   /** Returns true if the shard is ahead of the unix time `clockMs`. Without its latch the answer is only a hint. */

@@ -17,8 +17,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import type { Prepared } from '../api/command-steps.ts';
+import type { OperationContext } from '../api/operation-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
@@ -30,7 +30,7 @@ const LATCH_COMMANDS = COUNTER.latchCommands;
 /** Runs an executor's `readsOnlyKeys` commands under shared latches on the shards in `ctx.commandShards`. */
 export class SharedReads {
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
 
   constructor(executor: Executor) {
     this.executor = executor;

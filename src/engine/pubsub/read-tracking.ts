@@ -47,6 +47,19 @@ export class ReadTracking {
     this.readerWorker = tracks ? worker : -1;
   }
 
+  /** Forgets the client, so that its NOLOOP option does not apply to a change that the server makes itself. */
+  end(): void {
+    this.beginForwarded(-1, -1, false);
+  }
+
+  /** Runs the commands of other clients in `work`, and then restores the client of the running command. */
+  preserving(work: () => void): void {
+    const { client, listener, readerWorker } = this;
+    work();
+    this.beginForwarded(client, readerWorker, readerWorker >= 0);
+    this.listener = listener;
+  }
+
   /** Remembers a key of a command that a client of this thread sends to another worker. */
   remember(listener: Listener, hash: number, buf: Buffer, start: number, end: number): void {
     this.clients.remember(listener, hash, buf, start, end);

@@ -3,7 +3,6 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { INTEREST } from '../../storage/shard/shared-memory.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
@@ -64,8 +63,7 @@ export class KeyMoves {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
     if (locks === null) return false;
-    // Make the remaining commands of an EXEC check the new key locks.
-    ctx.listening |= INTEREST.locks;
+    ctx.signalKeyLocks();
     const session = ctx.session!;
     const isInExec = session.isExecuting;
     session.park();

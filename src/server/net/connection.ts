@@ -311,9 +311,8 @@ export class Connection implements Peer, OutputOwner {
         }
         // Force a clock reading before the next command. The reading also picks up settings that CONFIG SET has
         // changed.
-        if (ctx.hasWorkedLong || settings.needsRefresh) {
+        if (ctx.takeLongWork() || settings.needsRefresh) {
           if (settings.needsRefresh) thread.batchClock.expire();
-          ctx.openBudget = null;
           untilClock = 0;
         }
         if (session.tracking !== null && thread.pushes.log.hasNewRecords()) {

@@ -21,7 +21,7 @@
  */
 
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
-import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { OperationContext } from '../../engine/api/operation-context.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { withErrors } from '../../engine/dispatch/replies/written-replies.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
@@ -93,7 +93,7 @@ export interface OutboxDeps {
   reply: ReplyWriter;
   batch: BatchEffects;
   /** The source of the durability rules currently in effect. */
-  ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
+  ctx: Pick<OperationContext, 'rules' | 'refreshRules'>;
   journals: readonly Journal[];
   durability: Durability;
   /** Creates the error reply that replaces the acknowledgement of a change that could not be written to disk. */

@@ -21,12 +21,8 @@ const reply = new ReplyWriter(256);
  * changed. After its last command the caller must call `dispatcher.publish`.
  */
 export function tryInternalCommand(worker: WorkerThread, args: Args, db: number, stateBits: number): Reply | null {
-  const { executor, pushes } = worker;
+  const { executor } = worker;
   const command = executor.commands.lookupOwn(args)!;
-  // Reset the client context, so that neither the ACL permissions nor the NOLOOP option of the last served client
-  // apply.
-  executor.ctx.session = null;
-  pushes.reads.beginForwarded(-1, -1, false);
   args.located = 0;
   executor.router.route(command, args, db);
   reply.rewind(0);

@@ -91,11 +91,9 @@ export class ShardSteps {
   }
 
   private deleteEntries(ks: Keyspace, db: number, entries: number[], event: KeyEvent | null): void {
-    const { executor, access, pushes } = this.worker;
+    const { executor, access } = this.worker;
     const { ctx } = executor;
     ctx.commandShards.setOne(ks.shard);
-    // No client made this change, so NOLOOP must not suppress the invalidation for any client.
-    pushes.reads.client = -1;
     ctx.beginBackground(db, executor.enterShards(), true);
     try {
       for (const h of entries) {
@@ -108,7 +106,7 @@ export class ShardSteps {
         record.arg(ks.kBuf, ks.kStart, ks.kEnd);
         ks.remove(db, h);
       }
-      ctx.dirty = entries.length;
+      ctx.countChanges(entries.length);
       executor.publishBackground();
     } catch (error) {
       executor.poison(error);

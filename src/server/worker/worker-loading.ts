@@ -1,6 +1,6 @@
 /** Creates the components with which a worker loads data: an executor and a script runtime that replay records. */
 
-import { CommandContext } from '../../engine/api/command-context.ts';
+import { type ChangeListeners, OperationContext } from '../../engine/api/operation-context.ts';
 import { executorDeps } from '../../engine/dispatch/create-worker.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
@@ -33,12 +33,13 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps,
 /**
  * Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay.
  */
-export function replayExecutor({ host, deps, access, scripting }: WorkerThread): Executor {
+export function replayExecutor(
+  { host, deps, access }: WorkerThread,
+  listeners: ChangeListeners | null = null,
+): Executor {
   // Use scratch counters, because INFO counts only client commands.
   const counters = new Float64Array(COUNTER_NAMES.length);
-  const ctx = new CommandContext({ ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
-  ctx.scripting = scripting;
-  ctx.loadedMs = host.clock.wallMs();
+  const ctx = new OperationContext({ ...deps, counters, listeners, loadedMs: host.clock.wallMs() });
   access.usage.advance(host.clock.monotonicMs());
   return new Executor({ ...executorDeps(deps), ctx, fail: failHalfApplied });
 }

@@ -98,7 +98,8 @@ export class LatchSet {
       this.violate(`an operation writes to shard ${shard} without its latch`);
   }
 
-  private violate(text: string): never {
-    return this.fail(new Error(`Latch invariant violated: ${text}`));
+  /** Reports a failed assertion about an operation. */
+  violate(text: string): never {
+    return this.fail(new Error(`Invariant violated: ${text}`));
   }
 }

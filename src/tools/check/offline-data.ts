@@ -5,8 +5,8 @@
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
-import { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandSettings } from '../../engine/api/command-settings.ts';
+import { OperationContext } from '../../engine/api/operation-context.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
 import { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
@@ -58,20 +58,18 @@ export class OfflineData implements StoredState {
     const capacity = poolCapacity(addressLimits(), shards);
     const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, ...capacity, hashKey });
     const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER);
-    const { spaces, shardOfSlot } = access;
     const counters = new Float64Array(COUNTER_NAMES.length);
-    const ctx = new CommandContext({
-      spaces,
-      shardOfSlot,
+    const ctx = new OperationContext({
+      access,
       // The defaults are sufficient, because records do not depend on settings.
       settings: new CommandSettings(new SettingsStore(SettingsStore.create({})), access),
       counters,
       random32,
       args: new Args(),
       reply: new ReplyWriter(),
+      scripting: this.scripting,
+      loadedMs: systemClock.wallMs(),
     });
-    ctx.scripting = this.scripting;
-    ctx.loadedMs = systemClock.wallMs();
     this.access = access;
     this.executor = new Executor({
       ctx,
@@ -80,13 +78,10 @@ export class OfflineData implements StoredState {
       interests: [],
       latched: access.latched,
       latchPriority: access.latchPriority,
-      headers: access.headers,
-      versions: access.versions,
-      process: access.process,
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...hashKey),
       memory: new MemoryBudget(
-        spaces,
+        access.spaces,
         access.snapshots,
         () => 0,
         () => 0,

@@ -2,8 +2,9 @@
  * Decodes DUMP payloads with the server's own RDB reader and writer. Payloads cannot simply be compared byte by byte,
  * because encodings, compression and element order differ between servers.
  */
+import { FROM_FILE } from '../../engine/api/origin.ts';
 import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
-import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../engine/dispatch/record-applier.ts';
+import { ANY_SHARD, RecordApplier } from '../../engine/dispatch/record-applier.ts';
 import { takeReplyError } from '../../engine/dispatch/record-errors.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -15,6 +15,7 @@ import { AclLog, createAclLog } from '../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../src/engine/acl/users.ts';
 import { CommandSettings } from '../../../src/engine/api/command-settings.ts';
 import { healthChecks, infoSections } from '../../../src/engine/api/feature-declarations.ts';
+import { FROM_FILE } from '../../../src/engine/api/origin.ts';
 import { HotKeys } from '../../../src/engine/api/session/hot-keys.ts';
 import type { ServerControl } from '../../../src/engine/api/session/server-control.ts';
 import { type ServerContext, Session } from '../../../src/engine/api/session/session.ts';
@@ -429,7 +430,7 @@ export class InProcess {
     });
     const { ctx } = worker;
     if (options.replays) {
-      ctx.replaysRecords = true;
+      ctx.dedicateTo(FROM_FILE);
       ctx.loadedMs = this.nowMs;
       access.usage.advance(this.nowMs);
     }

@@ -9,7 +9,7 @@ test('a handler that does not signal its modification fails its test', () => {
   const forgetful = Object.assign(command, {
     run: (...call: Parameters<NonNullable<typeof run>>) => {
       run!(...call);
-      call[0].dirty = 0;
+      call[0].countChanges(-call[0].dirty);
     },
   });
   try {

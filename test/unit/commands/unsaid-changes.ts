@@ -5,7 +5,7 @@
  */
 
 import type { Command } from '../../../src/engine/api/command.ts';
-import type { CommandContext } from '../../../src/engine/api/command-context.ts';
+import type { OperationContext } from '../../../src/engine/api/operation-context.ts';
 import { COUNTER } from '../../../src/engine/stats/server-counters.ts';
 import type { Args } from '../../../src/resp/args.ts';
 import { payloadOf } from '../../../src/storage/keyspace/rdb/rdb-payload.ts';
@@ -16,12 +16,12 @@ const MAX_BYTES = 20_000;
 const ASK_FOR_ENTRIES: ReadonlySet<string> = new Set(['xreadgroup', 'xclaim', 'xautoclaim']);
 
 export class UnsaidChanges {
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private commands = 0;
   private before: string | null = null;
   private expired = 0;
 
-  constructor(ctx: CommandContext) {
+  constructor(ctx: OperationContext) {
     this.ctx = ctx;
   }
 

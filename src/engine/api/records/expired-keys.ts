@@ -27,12 +27,12 @@ const MAX_NAME_BYTES = 64 * 1024;
 
 /** Returns true if the running operation may remove entry `h`, or fields of it, because they have expired. */
 function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
-  ctx.hasMetExpiry = true;
+  ctx.signalExpired();
   if (!ctx.leads(ks.shard) || ks.arena.isReadOnly) return false;
   // Write commands may always remove the key: they have already waited for journal capacity at the gate, and they need
   // the key to be gone.
   if (ctx.writes) return true;
-  if (ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
+  if ((ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
   return !ctx.isHidden(ks, h) && !ctx.records.isBehind(ks.shard, ctx.monotonicMs);
 }
 

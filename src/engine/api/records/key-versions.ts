@@ -1,5 +1,5 @@
 /**
- * Tracks the changes made through one CommandContext, for OBJECT VERSION, CLIENT SNAPSHOT and key histories
+ * Tracks the changes made through one OperationContext, for OBJECT VERSION, CLIENT SNAPSHOT and key histories
  * (rule "versions miss no change"). Tracking is off until one of these is first used. Runs under the latches.
  */
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -16,6 +16,8 @@ import type { RecordingOperation } from './records.ts';
  */
 export class KeyVersions {
   readonly shards: readonly ShardVersions[];
+  /** True if `storeHistory` has entries to add. */
+  hasPending = false;
   private readonly ctx: RecordingOperation;
   private readonly process: Int32Array;
   private knownRules: HistoryRules | null = null;
@@ -96,12 +98,12 @@ export class KeyVersions {
     if (entry === null) return;
     const id = `${entry.db} ${entry.name.toString('latin1')}`;
     if (!this.pending.has(id)) this.pending.set(id, entry);
-    this.ctx.owesHistory = true;
+    this.hasPending = true;
   }
 
   storeHistory(): void {
     for (const entry of this.pending.values()) addToHistory(this.ctx, entry);
     this.pending.clear();
-    this.ctx.owesHistory = false;
+    this.hasPending = false;
   }
 }

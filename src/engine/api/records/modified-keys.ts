@@ -1,12 +1,12 @@
 /**
  * The keys that an operation has changed, for clients that watch them, wait for them, subscribe to their events or
- * cache them. Handlers add keys by CommandContext.signalModified; ChangeListeners read them at the end of the
+ * cache them. Handlers add keys by OperationContext.signalModified; ChangeListeners read them at the end of the
  * operation, before the latches are released.
  *
  *   bytes   | key | key | key | …      copies, because the arguments of a command in EXEC or a script are overwritten by the next
  *             ^starts[i] ^ends[i]
  *
- * Invariant 1: no key is added while CommandContext.listening is 0.
+ * Invariant 1: no key is added while OperationContext.listening is 0.
  * Invariant 2: every key belongs to a shard that the operation holds.
  */
 import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';

@@ -1,5 +1,5 @@
 /**
- * The view of the running operation that CommandContext's components use. CommandContext implements it and documents
+ * The view of the running operation that OperationContext's components use. OperationContext implements it and documents
  * the members. It is valid only while the latches of the shards in `commandShards` are held.
  */
 
@@ -34,12 +34,12 @@ export interface Operation {
   readonly isRecord: boolean;
   readonly mayBlock: boolean;
   readonly servesWaiter: boolean;
-  owesHistory: boolean;
+  readonly owesHistory: boolean;
   isExpired(ks: Keyspace, h: number): boolean;
   isHidden(ks: Keyspace, h: number): boolean;
 
   // ---- environment
-  readonly process: Int32Array | null;
+  readonly process: Int32Array;
   readonly counters: Float64Array;
   readonly allowsParts: boolean;
   readonly listening: number;

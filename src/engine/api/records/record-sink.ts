@@ -2,7 +2,7 @@
  * A record is a change, written as a command that makes the same change in every replay. All sinks get the same
  * records. The journals are one sink, the replication stream is another.
  *
- *   handler ─► CommandContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards
+ *   handler ─► OperationContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards
  *                                                                           └─► other sinks
  *
  * To add a sink, extend RecordSink and add it to `recordSinks` (src/engine/dispatch/create-worker.ts); see README.md.

@@ -46,7 +46,7 @@ export class FanOut implements RecordWriter {
   }
 }
 
-/** Forwards each RecordSink call to all sinks of one CommandContext. See RecordSink for the methods. */
+/** Forwards each RecordSink call to all sinks of one OperationContext. See RecordSink for the methods. */
 export class Records {
   readonly stream: StreamSink | null;
   /** The same sinks without `stream`. */
@@ -176,10 +176,10 @@ export class Records {
   }
 }
 
-/** An operation in which the server itself can change keys, for expiry and histories. CommandContext implements it. */
+/** An operation in which the server itself can change keys, for expiry and histories. OperationContext implements it. */
 export interface RecordingOperation extends Operation {
   readonly records: Records;
-  hasMetExpiry: boolean;
+  signalExpired(): void;
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void;
 }

@@ -21,9 +21,9 @@ import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { BUSY, DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
@@ -51,7 +51,7 @@ export class AtomicBatch {
   /** The server state in which the running batch was admitted. */
   private gateBits = 0;
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly shards: number;
   private readonly collected = new ShardSet();
   private readonly wanted: ShardList;

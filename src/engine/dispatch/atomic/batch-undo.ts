@@ -3,7 +3,7 @@
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import type { LatchSet } from '../../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 
 /**
@@ -11,7 +11,7 @@ import { COUNTER } from '../../stats/server-counters.ts';
  * before it releases the latches.
  */
 export class BatchUndo {
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly latched: ReadonlyShardList;
   private readonly logs: readonly UndoLog[];
   private readonly oldRoots: readonly Int32Array[];
@@ -22,7 +22,7 @@ export class BatchUndo {
   private expiredKeys = 0;
   private expiredFields = 0;
 
-  constructor(ctx: CommandContext, { shards }: Pick<LatchSet, 'shards'>) {
+  constructor(ctx: OperationContext, { shards }: Pick<LatchSet, 'shards'>) {
     this.ctx = ctx;
     this.latched = shards;
     this.logs = ctx.spaces.map((ks) => new UndoLog(ks.arena));

@@ -86,11 +86,11 @@ export class InteractiveTransaction implements OpenTransaction {
 
   /** Returns true if the transaction must commit. */
   private runBody(session: Session): boolean {
-    const { executor, server } = this.deps;
+    const { server } = this.deps;
     const { pushes } = server;
     const { db } = session;
     const { defersMessages } = pushes;
-    this.session = executor.ctx.session = session;
+    this.session = session;
     this.abortReason = null;
     this.writtenBytes = 0;
     this.maxBytes = server.settings.number('client-query-buffer-limit');

@@ -300,7 +300,7 @@ export class Scripts implements ScriptHost {
     const { ctx } = this.executor;
     // Never evict a script that comes from a record: Redis before version 7 writes EVALSHA after an earlier EVAL to its
     // AOF and replication stream, no matter how many other scripts come in between.
-    const isLoaded = ctx.obeysUpstream || ctx.replaysRecords;
+    const isLoaded = ctx.origin.obeysUpstream || ctx.origin.replaysRecords;
     return this.runtime.add(sha, source, {
       isLoaded,
       isAccepted: isLoaded,
@@ -376,7 +376,6 @@ export class Scripts implements ScriptHost {
     this.restart = this.wrote = this.reads = false;
     this.isStale = refuseStale(0, this.stateBits()) !== null;
     ctx.placement?.beginScript(declaredSlot(called, args), called.crossesSlots, this.latchForPlacement);
-    ctx.session = session;
     ctx.isBatch = ctx.inScript = true;
     if (!isExecuting) session.executionMicros = 0;
     session.isExecuting = true;
@@ -504,7 +503,7 @@ export class Scripts implements ScriptHost {
 
   private refuseByPlacement(command: Command, args: Args): string | null {
     const { ctx } = this.executor;
-    return ctx.placement === null || ctx.obeysUpstream
+    return ctx.placement === null || ctx.origin.obeysUpstream
       ? null
       : ctx.placement.checkScriptCall(this.session!, command, args);
   }
@@ -543,7 +542,7 @@ export class Scripts implements ScriptHost {
     if (this.wrote) return null;
     const flags = command.flagBits & (called.ignoresMemory ? FLAG.write : FLAG.write | FLAG.denyoom);
     // A script from the master has already run there, so its writes must not be rejected.
-    if (flags === 0 || this.executor.ctx.obeysUpstream) return null;
+    if (flags === 0 || this.executor.ctx.origin.obeysUpstream) return null;
     const { ctx, memory } = this.executor;
     const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
     if (refusal !== null || (flags & FLAG.denyoom) === 0 || ctx.memoryRules === null) return refusal;

@@ -257,7 +257,6 @@ export class Transactions {
     session.isExecuting = true;
     session.executionMicros = 0;
     executor.ctx.isBatch = commands.length > 1 || session.hasMode;
-    executor.ctx.session = session;
     reply.array(commands.length);
     guard?.begin(transaction);
     let isAccepted = true;

@@ -20,7 +20,7 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { FREE_WORK, type MemoryAvailability, type ShardLimits } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import type { MemoryRules } from '../../api/rules/memory-rules.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -88,7 +88,7 @@ export class Evictor implements ShardLimits {
   indexSome: (() => boolean) | null = null;
   private backoffUntilMs = 0;
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly budget: MemoryBudget;
   private readonly uptimeMs: () => number;
   private readonly recordMs: (ms: number) => void;
@@ -189,7 +189,7 @@ export class Evictor implements ShardLimits {
     if (!budget.isLimited) return;
     const idleBits = LOADING_BITS | WAIT_BITS | (this.evictsOnReplica ? 0 : STATE.replica);
     // Do not evict while a script runs on this thread, because the script is using the command context.
-    if (ctx.inScript || (ctx.process![PROCESS.state] & idleBits) !== 0) return;
+    if (ctx.inScript || (ctx.process[PROCESS.state] & idleBits) !== 0) return;
     this.followRules(false);
     for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
     if (budget.isExceeded(bytes)) this.evictFor(this.general, bytes);
@@ -231,7 +231,7 @@ export class Evictor implements ShardLimits {
   roomFor(rule: number): MemoryAvailability {
     const { budget } = this;
     if (!budget.isLimited) return 'now';
-    if (!this.evictsOnReplica && (this.ctx.process![PROCESS.state] & STATE.replica) !== 0)
+    if (!this.evictsOnReplica && (this.ctx.process[PROCESS.state] & STATE.replica) !== 0)
       return budget.isContainerFull() ? 'none' : 'now';
     this.followRules(false);
     const general = budget.isContainerFull() || this.isFarOver(budget) ? this.capacityAfterEviction(budget) : 'now';

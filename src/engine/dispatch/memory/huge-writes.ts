@@ -11,13 +11,13 @@ import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/cop
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 
 /** Smaller values get no special handling: an extra copy is negligible compared with the process's base memory. */
 export const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
 
 export interface HugeWriteDeps {
-  ctx: CommandContext;
+  ctx: OperationContext;
   /** The journal of each shard. Empty in programs that only read files. */
   journals: readonly Journal[];
   /** The copy-on-write store of each shard. Programs that take no snapshots have none. */

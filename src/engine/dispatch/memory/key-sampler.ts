@@ -4,7 +4,7 @@ import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-
 import { USAGE } from '../../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { isMarkerKey, isSessionKey } from '../../../storage/keyspace/own-keys.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
@@ -26,7 +26,7 @@ const SAMPLES_PER_KEY = 10;
  */
 export class KeySampler {
   readonly pool = new EvictionPool();
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   /** The memory rule whose keys are sampled. If null, any key whose policy allows eviction is eligible. */
   private readonly own: RuleLimit | null;
   private readonly sampled = new Int32Array(MAX_SAMPLES);
@@ -42,7 +42,7 @@ export class KeySampler {
   /** True once a sample has contained a key that is never evicted. From then on, samples are filtered by `search`. */
   private hasSeenProtectedKey = false;
 
-  constructor(ctx: CommandContext, own: RuleLimit | null) {
+  constructor(ctx: OperationContext, own: RuleLimit | null) {
     this.ctx = ctx;
     this.own = own;
   }

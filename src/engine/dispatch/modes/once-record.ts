@@ -15,8 +15,8 @@ import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { ERR } from '../../api/errors.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { mayWriteSomeKey } from '../../api/session/permission.ts';
 import type { Session } from '../../api/session/session.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
@@ -43,7 +43,7 @@ const SLACK_BYTES = 512 * 1024;
  */
 export class OnceRecord {
   readonly ks: Keyspace;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly session: Session;
   private readonly number: number;
   private readonly db: number;
@@ -54,7 +54,7 @@ export class OnceRecord {
   private oldBytes = 0;
 
   /** `request` yields the commands of the request. No latch is needed. */
-  constructor(ctx: CommandContext, session: Session, request: Iterable<[Command, Args]>) {
+  constructor(ctx: OperationContext, session: Session, request: Iterable<[Command, Args]>) {
     const key = (this.key = sessionKey(session.onceName, session.user.name));
     this.ctx = ctx;
     this.session = session;

@@ -11,7 +11,7 @@ import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { BAD_ONCE, type Session } from '../../api/session/session.ts';
 import { BUSY, DONE, type ExecutionResult } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
@@ -53,7 +53,7 @@ export function usesKeys(command: Command): boolean {
 /** Applies CLIENT ONCE and CLIENT SNAPSHOT to one request at a time, under the latches of an AtomicBatch. */
 export class SessionModes {
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly atomicBatch: AtomicBatch;
   private readonly facts: GateFacts;
   private readonly readViews: ClientViews;
@@ -96,7 +96,6 @@ export class SessionModes {
     const outcome = this.latchCollected(reply, command.isWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     const mark = reply.pos;
-    ctx.session = session;
     if (!this.answers(reply)) {
       if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
         // Route again: SCAN selects its shards by their key counts, which changed before the latches were acquired.

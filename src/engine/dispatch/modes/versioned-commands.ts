@@ -6,8 +6,8 @@
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { NOTHING_PREPARED, type Prepared } from '../../api/command-steps.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import type { HistoryEntry } from '../../api/records/key-history.ts';
 import type { KeyVersions } from '../../api/records/key-versions.ts';
 import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
@@ -31,7 +31,7 @@ export class VersionedCommands {
    */
   readonly writable = new Set<number>();
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly versions: KeyVersions;
 
   constructor(executor: Executor, versions: KeyVersions) {

@@ -7,14 +7,14 @@ import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 
 /**
  * Sets `waits[shard]` to 1 for each shard whose sync the reply must wait for. Call it before the command runs. The
  * first `keys` elements of `keyArgs` are the indexes of the key arguments.
  */
 export function recordWaits(
-  ctx: CommandContext,
+  ctx: OperationContext,
   journals: readonly Journal[],
   command: Command,
   args: Args,

@@ -9,7 +9,7 @@
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import type { KeyChanges } from '../../api/records/key-changes.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { ShardRouter } from '../shard-router.ts';
@@ -19,12 +19,12 @@ import { type BatchEffects, HEAD } from './batch-effects.ts';
  * Stores the journal positions in BatchEffects. Call `atStart` for each latched shard, and `record` after each command.
  */
 export class ShownKeys {
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly journals: readonly Journal[];
   private readonly router: ShardRouter;
   private readonly batch: BatchEffects;
 
-  constructor(ctx: CommandContext, journals: readonly Journal[], router: ShardRouter, batch: BatchEffects) {
+  constructor(ctx: OperationContext, journals: readonly Journal[], router: ShardRouter, batch: BatchEffects) {
     this.ctx = ctx;
     this.journals = journals;
     this.router = router;

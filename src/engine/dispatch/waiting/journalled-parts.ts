@@ -3,7 +3,7 @@ import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { MAX_PART_BYTES, type Parts } from '../../../storage/keyspace/rdb/value-parts.ts';
 import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { SEQUENCE, writePart } from '../../api/records/part-records.ts';
 
 /** No part is added while this many bytes are unwritten, because later writes of other clients wait for them. */
@@ -39,7 +39,7 @@ export class JournalledParts {
    * Publishes the next part, in an operation that holds the shard's latch. `keyHash` is the hash of the destination,
    * the only key whose readers have to wait for the part. Returns false if there is not enough memory.
    */
-  addNext(ctx: CommandContext, keyHash: number): boolean {
+  addNext(ctx: OperationContext, keyHash: number): boolean {
     const { shard } = this.journal;
     const { journals } = ctx.records;
     let next!: IteratorResult<Buffer, void>;

@@ -6,7 +6,7 @@
 import { Args } from '../../../resp/args.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import { SHARD } from '../../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../../api/command-context.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { FLAG } from '../../api/spec/spec.ts';
@@ -16,12 +16,12 @@ export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction ha
 
 /** Checks commands against the locked keys. It does not lock keys or park commands itself. */
 export class KeyLocks {
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly router: ShardRouter;
   private readonly tables: readonly InterestTable[];
 
   /** `tables` contains the interest table of each shard. */
-  constructor(ctx: CommandContext, router: ShardRouter, tables: readonly InterestTable[]) {
+  constructor(ctx: OperationContext, router: ShardRouter, tables: readonly InterestTable[]) {
     this.ctx = ctx;
     this.router = router;
     this.tables = tables;

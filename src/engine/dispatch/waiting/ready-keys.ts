@@ -35,8 +35,8 @@ import {
 } from '../../../storage/shard/waiter-queues.ts';
 import type { Users } from '../../acl/users.ts';
 import type { Command } from '../../api/command.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
@@ -64,7 +64,7 @@ const UNSETTLED = 2;
  */
 export class ReadyKeys {
   private readonly executor: Executor;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly queues: readonly WaiterQueues[];
   private readonly clients: ClientRecords;
   private readonly users: Users;
@@ -115,8 +115,6 @@ export class ReadyKeys {
   }) {
     this.executor = parts.executor;
     this.ctx = parts.executor.ctx;
-    this.ctx.mayBlock = false;
-    this.ctx.servesWaiter = true;
     this.queues = parts.queues;
     this.clients = parts.clients;
     this.users = parts.users;
@@ -179,8 +177,11 @@ export class ReadyKeys {
 
   /** Serves the clients of all ready keys, under the latches of the operation that has just published its effects. */
   serve(): void {
+    if (!this.serving && this.head < this.readyEntries.length) this.ctx.reads!.preserving(this.serveReady);
+  }
+
+  private readonly serveReady = (): void => {
     const { executor } = this;
-    if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
     // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
     // served.
@@ -195,7 +196,7 @@ export class ReadyKeys {
     this.updateSettling();
     this.latched.release(latchedBefore);
     this.serving = false;
-  }
+  };
 
   private serveKey(shard: number, entry: number, nowMs: number): void {
     const queues = this.queues[shard];
@@ -294,7 +295,7 @@ export class ReadyKeys {
    * changed while it waited.
    */
   private refuse(command: Command): string | null {
-    if (command.isWrite && (this.ctx.process![PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
+    if (command.isWrite && (this.ctx.process[PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
     const user = this.users.withNumber(this.clients.userNumber(this.who.record));
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, this.args, this.who.db);
   }

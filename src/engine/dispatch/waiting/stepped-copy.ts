@@ -22,9 +22,9 @@ import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { GENERATION_BITS, OPEN_PARTS, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import type { SteppedCopy } from '../../api/command-steps.ts';
 import { ERR } from '../../api/errors.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
 import { type Attempt, type RoutedCall, waitingAttempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
@@ -52,18 +52,18 @@ export interface SteppedCopyDeps {
   uptimeMs: () => number;
 }
 
-function findKey(ctx: CommandContext, db: number, { buf, starts, ends }: Args, arg: number): number {
+function findKey(ctx: OperationContext, db: number, { buf, starts, ends }: Args, arg: number): number {
   return ctx.spaces[ctx.shardOfArg[arg]].find(db, ctx.hashes[arg], buf, starts[arg], ends[arg]);
 }
 
 /** Returns the destination's database. For an invalid number, which the handler rejects, returns the source's. */
-function destinationDb(ctx: CommandContext, { command, args, db }: RoutedCall): number {
+function destinationDb(ctx: OperationContext, { command, args, db }: RoutedCall): number {
   const other = command.spec.otherDatabase?.number(args) ?? -1;
   return other >= 0 && other < ctx.ks.databases ? other : db;
 }
 
 /** Returns true if the call would copy a large value that a key lock can protect. Its latches must be held. */
-export function needsSteps(ctx: CommandContext, call: RoutedCall): boolean {
+export function needsSteps(ctx: OperationContext, call: RoutedCall): boolean {
   const { command, args, db } = call;
   const ks = ctx.spaces[ctx.shardOfArg[SOURCE]];
   const h = findKey(ctx, db, args, SOURCE);
@@ -72,7 +72,7 @@ export function needsSteps(ctx: CommandContext, call: RoutedCall): boolean {
   if (!isString && dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block') return false;
   if ((isString ? ks.valueBytes(h) : ks.memoryOf(h, SIZE_SAMPLES)) < MIN_STEPPED_BYTES) return false;
   // Key locks stop neither the master of a writable replica, nor the server's own writes to a history.
-  if ((ctx.process![PROCESS.state] & STATE.replica) !== 0 && !ctx.isRecord) return false;
+  if ((ctx.process[PROCESS.state] & STATE.replica) !== 0 && !ctx.isRecord) return false;
   if (isHistoryKey(args.buf, args.starts[SOURCE], args.ends[SOURCE])) return false;
   return command.spec.copiesValue!.replaces(args) || findKey(ctx, destinationDb(ctx, call), args, DESTINATION) === 0;
 }
@@ -80,7 +80,7 @@ export function needsSteps(ctx: CommandContext, call: RoutedCall): boolean {
 /** One command's copy. Call `advance` until it returns DONE or the command is cancelled, and then run `cleanUp`. */
 export class CopyRun {
   private readonly deps: SteppedCopyDeps;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly call: RoutedCall;
   private readonly from: Keyspace;
   private readonly to: Keyspace;

@@ -269,7 +269,7 @@ export class WaitingCommands {
     evictor.ensureCapacityFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
-    if (ASSERTS_LATCHES) executor.latched.assertNone('after an attempt of a waiting command');
+    if (ASSERTS_LATCHES) executor.assertIdle('after an attempt of a waiting command');
     reply.resp = resp;
     reply.max = max;
     if (typeof outcome === 'string') {
@@ -396,9 +396,8 @@ export class WaitingCommands {
     const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
     if (priority) this.prioritized = item;
     const began = calls.timing.beginAttempt(command);
-    executor.ctx.session = session;
-    if (session !== null) this.reads.begin(session, item.tracks);
-    else this.reads.beginForwarded(item.record, item.sender, item.tracks);
+    executor.ctx.enter(session, item.tracks);
+    if (session === null) this.reads.beginForwarded(item.record, item.sender, item.tracks);
     const outcome = strategies.run(
       strategy,
       session,
@@ -409,6 +408,7 @@ export class WaitingCommands {
       waitingAttempt(priority, confirm),
       progress,
     );
+    executor.ctx.exit();
     const ms = calls.timing.stop(began);
     const hasProgress = progress.steps !== null || progress.build !== null || copies.isRunning(session);
     if (hasProgress || (outcome !== BUSY && outcome !== GATE)) item.spentMs += ms;

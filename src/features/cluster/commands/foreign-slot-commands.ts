@@ -122,7 +122,7 @@ function deleteEntry(ctx: CommandContext, ks: Keyspace, db: number, h: number, e
   ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, event);
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   ks.remove(db, h);
-  ctx.dirty++;
+  ctx.countChanges();
 }
 
 const DETAILS: Partial<CommandSpec> = { acl: ['keyspace', 'dangerous'], reach: 'all', freesOnly: true };

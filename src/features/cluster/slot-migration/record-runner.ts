@@ -4,9 +4,10 @@
  */
 
 import type { Command } from '../../../engine/api/command.ts';
+import { FROM_SERVER } from '../../../engine/api/origin.ts';
 import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
 import { waitingAttempt } from '../../../engine/dispatch/attempt.ts';
-import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -112,10 +113,8 @@ export class RecordRunner {
   }
 
   private execute(command: Command, args: Args, bits: number, build: PayloadBuild | null): ExecutionResult {
-    const { executor, pushes } = this.worker;
-    executor.ctx.session = null;
-    pushes.reads.beginForwarded(-1, -1, false);
-    this.applier.beginTurn();
+    const { executor } = this.worker;
+    this.applier.beginTurn(null);
     const outcome = this.applier.apply(command, args, 0, this.reply, bits, waitingAttempt(false, null, build));
     executor.ctx.large.dropPrivates();
     this.applier.endTurn();

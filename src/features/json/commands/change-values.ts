@@ -61,7 +61,7 @@ export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const values = outermost(distinctMatches(change.root, path));
   // Replay must match the server that wrote the record. Skein journals DEL when it deletes the key, and its earlier
   // versions kept the key.
-  const deletesEmptied = !ctx.isRecord || ctx.redisVersion >= REDIS_WITHOUT_EMPTIED_KEYS;
+  const deletesEmptied = !ctx.isRecord || ctx.origin.redisVersion >= REDIS_WITHOUT_EMPTIED_KEYS;
   if (deletesEmptied && areAllChildrenOf(change.root, values)) {
     ctx.effectDelete(1);
     deleteKey(ctx, entry);
@@ -147,7 +147,7 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
   // Journal the resulting value instead of the command if replay could differ: a later replay would not know that Redis
   // wrote an overflowing command, and the last digit of a power can depend on the platform.
   const recordsValue =
-    (hasOverflowed && ctx.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
+    (hasOverflowed && ctx.origin.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
   if (recordsValue && !reservePayloadRecord(ctx, ctx.ks, 2 * results.length, change.documentBytes, reply)) return;
   change.commit(event);
   if (recordsValue) ctx.effectValue(1);
@@ -164,7 +164,7 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
  */
 function afterOverflow(ctx: CommandContext, integer: bigint, operation: typeof add): JsonNumber {
   if (!ctx.isRecord) throw new JsonError('ERR numeric overflow');
-  return ctx.redisVersion > 0 || operation === power ? BigInt.asIntN(64, integer) : Number(integer);
+  return ctx.origin.redisVersion > 0 || operation === power ? BigInt.asIntN(64, integer) : Number(integer);
 }
 
 function replyNumber(reply: ReplyWriter, number: JsonNumber): void {

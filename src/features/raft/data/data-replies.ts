@@ -4,7 +4,7 @@
  *
  *   marks    start in the reply buffer, shard, journal position after the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
  */
-import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { OperationContext } from '../../../engine/api/operation-context.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
@@ -47,14 +47,14 @@ export class DataReplies implements ReplyLedger {
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
   private readonly raft: SharedRaftState;
-  private readonly ctx: CommandContext;
+  private readonly ctx: OperationContext;
   private readonly marks: number[] = [];
   private count = 0;
   /** The shard and position of the running command's write, or READ. */
   private shard = READ;
   private position = 0;
 
-  constructor(raft: SharedRaftState, ctx: CommandContext) {
+  constructor(raft: SharedRaftState, ctx: OperationContext) {
     this.raft = raft;
     this.ctx = ctx;
     this.ledIn = new Float64Array(raft.regionOfShard.length);

@@ -8,11 +8,12 @@
 
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Command } from '../../../engine/api/command.ts';
+import { FROM_LOG } from '../../../engine/api/origin.ts';
 import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { Args } from '../../../resp/args.ts';
@@ -59,7 +60,6 @@ export class EntryApplier {
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
     this.wanted = new ShardList(ctx.shards);
     this.applier = new RecordApplier(executor, FROM_LOG);
-    ctx.mayBlock = false;
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
@@ -137,8 +137,7 @@ export class EntryApplier {
     for (const { shard } of parts) this.wanted.add(shard);
     if (!latching.acquireWaiting(this.wanted, priority)) return false;
     ctx.commandShards.copy(this.wanted);
-    ctx.loadedMs = this.enterShards(timeOfEntry(entry), shards, nowMs);
-    ctx.begin(ctx.args, this.reply, 0, 0, false);
+    this.applier.beginHeld(this.reply, this.enterShards(timeOfEntry(entry), shards, nowMs));
     try {
       for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
     } catch (error) {

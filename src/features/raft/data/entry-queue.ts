@@ -35,8 +35,7 @@ export class EntryQueue {
 
   constructor(worker: WorkerThread, port: MessagePort) {
     const { host } = worker;
-    const executor = replayExecutor(worker);
-    executor.ctx.listeners = worker.executor.ctx.listeners;
+    const executor = replayExecutor(worker, worker.executor.ctx.listeners);
     this.worker = worker;
     this.port = port;
     this.applier = new EntryApplier(executor, (error) => {
@@ -58,11 +57,10 @@ export class EntryQueue {
     if (this.requests.length === 0) return;
     const { worker, counters } = this;
     worker.readClock();
-    const { changes, reads } = worker.pushes;
+    const { changes } = worker.pushes;
     // Suppress keyspace notifications here, because subscribers receive them from the leader.
     const { eventBits } = changes;
     changes.eventBits = 0;
-    reads.beginForwarded(-1, -1, false);
     try {
       this.applySlice(worker.executor.clockMs);
     } catch (error) {

@@ -6,7 +6,7 @@
  * With Raft, durable means committed. When the server loses leadership, its durable positions skip over uncommitted
  * changes. The replication history ends before that happens, so the caller must check the history after each call.
  */
-import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { OperationContext } from '../../../engine/api/operation-context.ts';
 import { areSynced } from '../../../engine/api/records/journal-positions.ts';
 import type { WorkerDurability } from '../../../server/worker/worker-durability.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -17,7 +17,7 @@ export interface DurableHeadDeps {
   readonly log: StreamLog;
   readonly durability: WorkerDurability;
   /** Provides the current durability rules. */
-  readonly ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
+  readonly ctx: Pick<OperationContext, 'rules' | 'refreshRules'>;
 }
 
 /**

@@ -3,7 +3,7 @@
  * block on keys must be notified.
  */
 
-import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { OperationContext } from '../../../engine/api/operation-context.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
@@ -34,13 +34,13 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
   worker.control.send({ kind: 'data-swapped' });
 }
 
-function swapDatabases(ctx: CommandContext): void {
+function swapDatabases(ctx: OperationContext): void {
   for (const ks of ctx.spaces) {
     for (let db = 0; db < ks.databases; db++) {
       ctx.flush(ks, db);
       // Count only the new keys as changes. Otherwise, after a failed load, a save point would overwrite the last
       // snapshot with an empty one.
-      ctx.dirty += ks.count(ks.databases + db);
+      ctx.countChanges(ks.count(ks.databases + db));
       ctx.signalSwap(ks, db, ks.databases + db);
       ks.swap(db, ks.databases + db);
     }

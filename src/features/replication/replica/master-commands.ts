@@ -12,6 +12,7 @@
 
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { FROM_SERVER } from '../../../engine/api/origin.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
@@ -34,7 +35,7 @@ import { fitsBatch } from '../../../engine/dispatch/gate.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
@@ -89,7 +90,7 @@ export interface MasterCommandsDeps {
   readonly reply: ReplyWriter;
   readonly log: StreamLog;
   readonly session: Session;
-  /** See CommandContext.redisVersion. */
+  /** See Origin.redisVersion. */
   readonly redisVersion: number;
   stateBits(): number;
   /** Returns the setting replica-ignore-apply-errors. */
@@ -142,7 +143,7 @@ export class MasterCommands implements MasterClientState {
   constructor(deps: MasterCommandsDeps) {
     const { commands } = deps.executor;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, FROM_SERVER, deps.redisVersion);
+    this.applier = new RecordApplier(deps.executor, { ...FROM_SERVER, redisVersion: deps.redisVersion });
     // Look commands up by their original names, because rename-command applies only to clients.
     this.pipeline = new PipelineReader(
       deps.executor,
@@ -172,13 +173,10 @@ export class MasterCommands implements MasterClientState {
    * and sets `stop`.
    */
   run(input: Buffer, endMs: number): number {
-    const { executor, session, log, reply } = this.deps;
-    const { ctx } = executor;
+    const { session, log, reply } = this.deps;
     this.pos = 0;
     this.endMs = endMs;
-    this.applier.beginTurn();
-    ctx.session = session;
-    ctx.reads?.begin(session, false);
+    this.applier.beginTurn(session);
     this.leavePriority();
     this.errors.areIgnored = this.deps.ignoresErrors();
     const mark = reply.mark();

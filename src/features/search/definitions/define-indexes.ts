@@ -41,7 +41,7 @@ type Change = (ctx: CommandContext, catalog: Catalog, texts: string[], prepared:
  */
 function definitionHandler(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply, prepared) => {
-    if (ctx.replaysRecords && ctx.commandShards.ids[0] !== 0) return reply.ok();
+    if (ctx.origin.replaysRecords && ctx.commandShards.ids[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
     const catalog = catalogOf(ctx.scripting!.store);
     const texts = translateRedisRecord(ctx, catalog, textsOf(args, ctx.budget));
@@ -49,7 +49,7 @@ function definitionHandler(change: Change, worksInCluster = false): DataHandler 
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
       for (const word of record) effect.argText(word);
-      ctx.dirty++;
+      ctx.countChanges();
     }
     reply.ok();
   });
@@ -185,14 +185,14 @@ export const ftDropindex = definitionHandler((ctx, catalog, texts, prepared) => 
   const hasOption = texts.length > 3 || (texts[2] ?? '') !== '';
   if (hasOption && !deletesDocuments(ctx.args)) throw new ArgumentCursor(texts, texts.length - 1).unknown();
   const name = catalog.nameOf(texts[1]);
-  if (name === undefined && ctx.replaysRecords) return null;
+  if (name === undefined && ctx.origin.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
   checkClientOf(ctx, catalog, name);
   // A replayed record skips DD, because each deletion was journaled as a separate DEL.
   const error = ctx.isRecord ? null : resultOfSteps(ctx, prepared, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
     // Inside EXEC or a script, some keys may already be deleted. Journal their DEL records instead of this command.
-    ctx.hasExplicitEffects = true;
+    ctx.replaceRecord();
     throw new SearchError(error);
   }
   catalog.remove(name);
@@ -214,7 +214,7 @@ function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string
   const entry = catalog.stored(name);
   // The target index is missing because it was skipped in a Redis snapshot. Remove the alias, so that it does not keep
   // pointing at its previous index.
-  if (entry === undefined && ctx.redisVersion > 0 && removeAlias(catalog, alias)) return ['FT.ALIASDEL', alias];
+  if (entry === undefined && ctx.origin.redisVersion > 0 && removeAlias(catalog, alias)) return ['FT.ALIASDEL', alias];
   if (entry === undefined) throw new SearchError(`${UNKNOWN_INDEX} (or name is an alias itself)`);
   for (const one of [name, catalog.ownerOf(alias)]) checkClientOf(ctx, catalog, one);
   checkSize(ctx, alias, []);
@@ -231,13 +231,14 @@ function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string
 export const ftAliasupdate = definitionHandler(setAlias);
 
 export const ftAliasadd = definitionHandler((ctx, catalog, texts) => {
-  if (!ctx.replaysRecords && catalog.ownerOf(texts[1]) !== undefined) throw new SearchError('Alias already exists');
+  if (!ctx.origin.replaysRecords && catalog.ownerOf(texts[1]) !== undefined)
+    throw new SearchError('Alias already exists');
   return setAlias(ctx, catalog, texts);
 });
 
 export const ftAliasdel = definitionHandler((ctx, catalog, [, alias]) => {
   checkClientOf(ctx, catalog, catalog.ownerOf(alias));
-  if (!removeAlias(catalog, alias) && !ctx.replaysRecords) throw new SearchError('Alias does not exist');
+  if (!removeAlias(catalog, alias) && !ctx.origin.replaysRecords) throw new SearchError('Alias does not exist');
   return ['FT.ALIASDEL', alias];
 });
 

@@ -36,7 +36,7 @@ export function translateRedisRecord(ctx: CommandContext, catalog: Catalog, word
   const recorded = Object.keys(CONDITIONAL_NAMES).find((one) => redisNamesOf(one).includes(name));
   const has = (index: string): boolean => catalog.stored(index) !== undefined;
   const isAlias = catalog.ownerOf(words[1]) !== undefined;
-  switch (recorded ?? (ctx.redisVersion > 0 ? name : '')) {
+  switch (recorded ?? (ctx.origin.redisVersion > 0 ? name : '')) {
     case 'ft.create':
       // Skip only the conditional form. A plain FT.CREATE may come from a promoted Skein replica, whose replication
       // stream still carries Redis's version.

@@ -6,11 +6,12 @@
 
 import { dirname } from 'node:path';
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
+import { FROM_FILE } from '../../../engine/api/origin.ts';
 import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import {
   describeFailedRecord,
   HalfAppliedError,

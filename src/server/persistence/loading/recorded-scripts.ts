@@ -80,8 +80,10 @@ export class RecordedScripts implements ScriptHost {
     if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
     const mark = reply.mark();
+    executor.ctx.enter(session);
     this.scripts.runInside(session, command, args, reply);
     atomicBatch.end(reply, command, mark);
+    executor.ctx.exit();
     return true;
   }
 

@@ -12,10 +12,11 @@
 
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
+import { FROM_FILE } from '../../../engine/api/origin.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
 import { systemFiles } from '../../../env/files.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -120,7 +121,7 @@ class RecordLoad {
     this.path = path;
     this.failureStops = failureStops;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, FROM_FILE, redisVersion);
+    this.applier = new RecordApplier(deps.executor, { ...FROM_FILE, redisVersion });
   }
 
   /** Applies one record. Returns false if a latch is busy; the caller must then retry. */

@@ -4,7 +4,7 @@
  */
 
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
-import { CommandContext } from '../../../../src/engine/api/command-context.ts';
+import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
 import { DONE } from '../../../../src/engine/api/session/verdict.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
@@ -75,9 +75,15 @@ export class DataRig {
   private replayExecutor(): Executor {
     const { access, executor } = this.worker;
     const { settings, args, reply, counters, random32, listeners, scripting } = executor.ctx;
-    const ctx = Object.assign(new CommandContext({ ...access, settings, args, reply, counters, random32 }), {
+    const ctx = new OperationContext({
+      access,
+      settings,
+      args,
+      reply,
+      counters,
+      random32,
       listeners,
-      scripting,
+      scripting: scripting!,
     });
     return new Executor({
       interests: [],
