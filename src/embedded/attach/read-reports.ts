@@ -131,7 +131,7 @@ export class ReadCollector {
     if ((access.stateBits() & LOADING_BITS) !== 0 || !access.latches[shard].tryAcquire()) return;
     const ks = access.spaces[shard];
     const h = ks.find(buf.readInt32LE(start), buf.readInt32LE(start + 4), buf, start + HEADER_BYTES, end);
-    ks.clock = executor.usageBits();
+    ks.clock = executor.time.usageBits();
     if (h !== 0) ks.touch(h);
     access.latches[shard].release();
   };

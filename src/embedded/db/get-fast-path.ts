@@ -56,8 +56,12 @@ export class GetFastPath {
     if (!this.admits(session, args, bits)) return undefined;
     const shard = executor.router.route(command, args, session.db);
     if (!executor.latched.tryAcquire(shard)) return undefined;
-    ctx.begin(args, worker.reply, session.db, executor.enterShards(), false);
-    const mayRead = ctx.listening === 0 && !executor.isAhead && executor.isStateUnchanged(bits) && this.isStored(shard);
+    ctx.begin(args, worker.reply, session.db, executor.time.enter(), false);
+    const mayRead =
+      ctx.listening === 0 &&
+      !executor.time.isOperationAhead &&
+      executor.latching.isStateUnchanged(bits) &&
+      this.isStored(shard);
     const text = mayRead ? this.readString(ctx.spaces[shard], args) : undefined;
     executor.latched.release();
     if (text === undefined) return undefined;

@@ -53,6 +53,7 @@ import type { CommandInfo } from './spec/command-info.ts';
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const DURABILITY_VERSION = PROCESS.durabilityRules;
+const SETTLING_OR_KEY_LOCKS = INTEREST.settling | INTEREST.locks;
 const MEMORY_VERSION = PROCESS.memoryRules;
 
 export interface OperationContextDeps {
@@ -305,6 +306,11 @@ export class OperationContext implements RecordingOperation {
    */
   get budget(): Budget {
     return (this.openBudget ??= this.newBudget('onePiece', this.args, this.reply));
+  }
+
+  /** True if a latched shard has unserved blocked clients or locked keys, which can delay commands. */
+  get hasSettlingOrKeyLocks(): boolean {
+    return (this.listening & SETTLING_OR_KEY_LOCKS) !== 0;
   }
 
   /** True if the running command has changed keys that have a history, and their entries have not been stored yet. */

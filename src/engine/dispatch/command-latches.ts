@@ -1,6 +1,6 @@
 /**
  * Acquires the latches of an operation's shards in ascending order, all or none (rule "latch protocol",
- * rule "wait without latches").
+ * rule "wait without latches"), and repeats the admission under them (rule "decide under the latch").
  */
 
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -9,12 +9,17 @@ import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
+import { PROCESS, PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../api/operation-context.ts';
+import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../api/session/verdict.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import type { Attempt } from './attempt.ts';
 import { BatchWidth } from './batch-width.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
+const STATE_WORD = PROCESS.state;
+const STORED_STATE_BITS = PROCESS_BITS;
 const LATCH_HOLDS = COUNTER.latchHolds;
 /** Returned by `beginWait` when the command waits for something other than a latch. */
 export const NO_LATCH_WAIT = -1;
@@ -26,6 +31,8 @@ export interface CommandLatchDeps {
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
+  /** Wakes this thread when the journal has caught up. `positions` lists (shard, position) pairs to sync soon. */
+  awaitJournal: (positions?: readonly number[]) => void;
 }
 
 /** Acquires the `wanted` latches for an operation that holds none, and keeps the statistics of the waits. */
@@ -34,6 +41,7 @@ export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
   readonly batchWidth: BatchWidth;
+  readonly awaitJournal: CommandLatchDeps['awaitJournal'];
   /**
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
    */
@@ -50,6 +58,7 @@ export class CommandLatches {
     this.latched = deps.latched;
     this.latches = deps.latched.latches;
     this.latchPriority = deps.latchPriority;
+    this.awaitJournal = deps.awaitJournal;
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
     this.batchWidth = new BatchWidth(this.latches.length);
@@ -57,10 +66,42 @@ export class CommandLatches {
   }
 
   /**
+   * Acquires the `wanted` latches exclusively, and checks that the server state still equals `gateBits`. If
+   * `writes` is true and a journal lags, returns BUSY. The latches are held only if the result is DONE.
+   */
+  acquire(wanted: ReadonlyShardList, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
+    if (writes && this.journalLags(wanted)) {
+      if (attempt.priority) this.leavePriority();
+      if (attempt.waits) this.awaitSinks();
+      return BUSY;
+    }
+    const isHeld = attempt.waits ? this.acquireWaiting(wanted, attempt.priority) : this.acquireSpinning(wanted);
+    return isHeld ? this.checkState(gateBits, attempt) : BUSY;
+  }
+
+  /**
+   * Works like `acquire` with shared latches. Returns NEEDS_LATCHES if the caller must use `acquire` instead: the read
+   * has side effects, or it must queue for a busy latch.
+   */
+  acquireShared(wanted: ReadonlyShardList, gateBits: number, attempt: Attempt): ExecutionResult | typeof NEEDS_LATCHES {
+    if (this.hasReadEffects) return NEEDS_LATCHES;
+    if (!attempt.waits) return this.acquireSpinning(wanted, true) ? this.checkState(gateBits, attempt) : BUSY;
+    // `confirm` writes the time to the shards, so it needs exclusive latches.
+    if (attempt.priority || attempt.confirm !== null || !this.shareIfFree(wanted)) return NEEDS_LATCHES;
+    return this.checkState(gateBits, attempt);
+  }
+
+  /** True if the next read has side effects: its keys are tracked, or `keymiss` notifications are enabled. */
+  private get hasReadEffects(): boolean {
+    const { reads, settings } = this.ctx;
+    return settings.signalsMisses || (reads !== null && reads.readerWorker >= 0);
+  }
+
+  /**
    * Acquires the latches exclusively, or in shared mode if `shares` is true. Spins briefly on each busy latch. Returns
    * false, holding no latch, if a latch stayed busy.
    */
-  acquire(wanted: ReadonlyShardList, shares = false): boolean {
+  acquireSpinning(wanted: ReadonlyShardList, shares = false): boolean {
     const { latched, latches } = this;
     const { ids, count } = wanted;
     if (ASSERTS_LATCHES) latched.assertMayAcquire(wanted);
@@ -73,10 +114,10 @@ export class CommandLatches {
   }
 
   /**
-   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquire`, it does not spin and
+   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquireSpinning`, it does not spin and
    * does not count another wait. Returns false, holding no latch, if a latch is busy.
    */
-  shareIfFree(wanted: ReadonlyShardList): boolean {
+  private shareIfFree(wanted: ReadonlyShardList): boolean {
     if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
     for (let i = 0; i < wanted.count; i++) {
       if (!this.latches[wanted.ids[i]].tryShare()) return this.giveUp();
@@ -163,5 +204,43 @@ export class CommandLatches {
   /** Releases latch priority if this thread has it, so that the next thread can get it. */
   leavePriority(): void {
     if (this.latchPriority.mine()) this.latchPriority.end();
+  }
+
+  // ---- what may have changed since the gate
+
+  /**
+   * Returns true if writes must wait because a journal has too much unwritten data (rule "nothing fails under a latch")
+   * or its fsync is overdue (rule "written before the reply"). First tries to write the pending data.
+   */
+  journalLags({ ids, count }: ReadonlyShardList): boolean {
+    const { records, monotonicMs } = this.ctx;
+    // A script without keys has no shard yet.
+    if (count === 0) return records.stream?.isBehind() === true;
+    for (let i = 0; i < count; i++) {
+      if (!records.isBehind(ids[i], monotonicMs)) continue;
+      records.catchUp(ids[i]);
+      if (records.isBehind(ids[i], monotonicMs)) return true;
+    }
+    return false;
+  }
+
+  /**
+   * After `journalLags` returned true, arranges for this thread to be woken when writes can resume. If the change
+   * stream lags, no request is needed: its reader wakes all workers when it has caught up.
+   */
+  private awaitSinks(): void {
+    if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
+  }
+
+  /** Rechecks admission under the latches (rule "decide under the latch"). On failure, releases them: GATE. */
+  checkState(gateBits: number, { confirm }: Attempt): ExecutionResult {
+    if (this.isStateUnchanged(gateBits) && (confirm === null || confirm())) return DONE;
+    this.latched.release();
+    return GATE;
+  }
+
+  /** Returns true if the server's state is still `gateBits`, an earlier result of `stateBits()`. */
+  isStateUnchanged(gateBits: number): boolean {
+    return this.ctx.process[STATE_WORD] === (gateBits & STORED_STATE_BITS);
   }
 }

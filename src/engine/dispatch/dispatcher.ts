@@ -171,8 +171,7 @@ export class Dispatcher {
     this.pipelineBatch = new PipelineBatch({ ...deps, commandStats: server.commandStats, host: this });
     const transport = (this.transport = new RingTransport(deps.rings));
     this.paused = new PausedCommands(counters);
-    const { reads } = server.pushes;
-    const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies, reads }));
+    const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies }));
     const { dispatchAgain } = this;
     this.waiting = new WaitingCommands({ ...deps, transport, replies, forwarded, strategies, dispatchAgain });
   }
@@ -533,7 +532,7 @@ export class Dispatcher {
   /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
   readonly dispatchAgain = (session: Session, args: Args): void => {
     const { reply } = this;
-    this.executor.clockMs = this.server.nowMs();
+    this.executor.time.batchClockMs = this.server.nowMs();
     session.nowMs = this.server.monotonicMs();
     const start = reply.mark();
     const { resp, max } = reply;

@@ -63,7 +63,7 @@ export class LocalExpiries {
     if (this.expiries.size === 0) return;
     // After the clock was set back, keys that expired at the old time must be deleted before the shards adopt the new
     // time (rule "time per shard").
-    const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
+    const nowMs = Math.max(clockMs, ...this.executor.ctx.headerTimes.map((f64) => f64[SHARD_F64.newestMs]));
     // After a promotion to master, regular expiry handles all keys.
     if ((this.executor.ctx.process[PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
     const before = this.expiries.size;
@@ -90,11 +90,12 @@ export class LocalExpiries {
     const key = Buffer.from(name.slice(name.indexOf(' ') + 1), 'latin1');
     const ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
     ctx.commandShards.setOne(ks.shard);
-    if (executor.journalLags(ctx.commandShards) || !executor.latching.acquire(ctx.commandShards)) return false;
-    const mayRemove = this.mayRemove(ks) && expiry <= executor.enterShards();
+    if (executor.latching.journalLags(ctx.commandShards) || !executor.latching.acquireSpinning(ctx.commandShards))
+      return false;
+    const mayRemove = this.mayRemove(ks) && expiry <= executor.time.enter();
     const h = mayRemove ? ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length) : 0;
     if (h !== 0 && ks.expiryOf(h) === expiry) {
-      ctx.beginBackground(db, executor.enterShards(), true);
+      ctx.beginBackground(db, executor.time.enter(), true);
       removeExpiredKey(ctx, ks, db, h);
       executor.publishBackground();
     }

@@ -22,7 +22,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
-import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
+import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import { NOTHING_PREPARED } from '../api/command-steps.ts';
 import type { OperationContext } from '../api/operation-context.ts';
@@ -107,21 +107,21 @@ export class PipelineBatchRunner {
   }
 
   /**
-   * Acquires the collected latches. `args` is the first command; see `Executor.acquire` for `writes` and `gateBits`.
+   * Acquires the collected latches. `args` is the first command; see `CommandLatches.acquire` for `writes` and `gateBits`.
    * Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
   begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
     const { executor, ctx, wanted } = this;
     const result = isShared
-      ? executor.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
-      : executor.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
+      ? executor.latching.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
+      : executor.latching.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
     if (result !== DONE) return false;
     ctx.commandShards.copy(wanted);
     if (!this.beginOperation(session, args, isShared)) {
       executor.latched.release();
       return false;
     }
-    if (ctx.rules === null) for (let i = 0; i < wanted.count; i++) executor.touch(wanted.ids[i]);
+    if (ctx.rules === null) for (let i = 0; i < wanted.count; i++) executor.shown.touch(wanted.ids[i]);
     this.isShared = isShared;
     this.gateBits = gateBits;
     this.needsExclusive = false;
@@ -131,9 +131,11 @@ export class PipelineBatchRunner {
   private beginOperation({ db, noTouch }: Session, args: Args, isShared: boolean): boolean {
     const { executor, ctx, reply } = this;
     if (isShared) return executor.sharedReads.begin(args, reply, db, noTouch);
-    ctx.begin(args, reply, db, executor.enterShards(), noTouch);
+    ctx.begin(args, reply, db, executor.time.enter(), noTouch);
     return (
-      !executor.isAhead && !executor.hasSettlingOrKeyLocks && (!ctx.isCrossShard || (ctx.listening & WAITERS) === 0)
+      !executor.time.isOperationAhead &&
+      !ctx.hasSettlingOrKeyLocks &&
+      (!ctx.isCrossShard || (ctx.listening & WAITERS) === 0)
     );
   }
 
@@ -163,8 +165,8 @@ export class PipelineBatchRunner {
       executor.batch.replies?.add(session, start, reply.pos);
       continues =
         !this.latches[args.keyShard].isContended() &&
-        executor.isStateUnchanged(gateBits) &&
-        ((ctx.listening & WAITERS) === 0 || this.isShared || executor.isShardUnchanged(args.keyShard)) &&
+        executor.latching.isStateUnchanged(gateBits) &&
+        ((ctx.listening & WAITERS) === 0 || this.isShared || this.isShardUnchanged(args.keyShard)) &&
         batchedCalls.timedMs <= MAX_MS &&
         reply.pos <= stopAt;
     }
@@ -179,8 +181,17 @@ export class PipelineBatchRunner {
     ctx.shardOfArg[command.firstKey] = args.keyShard;
     ctx.hashes[command.firstKey] = args.keyHash;
     ctx.beginNext(args);
-    if (ctx.rules !== null) executor.touchByDurabilityRule(command, args);
+    if (ctx.rules !== null) executor.shown.touchByDurabilityRule(command, args);
     return executor.runAndPublish(command, args, this.reply, this.isShared, NOTHING_PREPARED);
+  }
+
+  /**
+   * Returns true if a held shard's time is unchanged and no interest flag has been added since `ctx.begin`. Serving
+   * blocked clients can cause either.
+   */
+  private isShardUnchanged(shard: number): boolean {
+    const { nowMs, listening, headerWords, headerTimes } = this.ctx;
+    return headerTimes[shard][SHARD_F64.newestMs] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
   /** Releases the latches, and completes the accounting of the commands from index `from` to `to` - 1. */

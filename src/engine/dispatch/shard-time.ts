@@ -16,6 +16,7 @@
  */
 
 import type { Args } from '../../resp/args.ts';
+import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
@@ -26,32 +27,124 @@ import { MAX_HISTORY_BLUR_MS } from '../api/records/key-history.ts';
 export const TOLERANCE_MS = 50;
 /** How long a replica waits for the master's deletions. Even an idle master detects a clock change within a second. */
 export const DELETION_TIMEOUT_MS = 2000;
+const NEWEST_MS = SHARD_F64.newestMs;
 
 export interface ShardTimeDeps {
   ctx: OperationContext;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
   uptimeMs: () => number;
+  /** Schedules maintenance of the shards whose time is ahead of the system clock, and wakes this thread afterwards. */
+  awaitShardTime?: () => void;
 }
 
 /** Reads and updates the time in each shard's header. All timestamps are in unix ms. */
 export class ShardTime {
-  /** The clock reading that the last `advance` or `advanceHeld` used, in unix ms. */
-  clockMs = 0;
+  /** The system clock reading for the current batch of commands. */
+  batchClockMs = 0;
+  /** True if a shard of the running operation is ahead of the clock. `enter` sets it. */
+  isOperationAhead = false;
+  /** The clock reading that the last `advance` or `advanceHeld` used. */
+  private clockMs = 0;
   /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
   toleranceMs = TOLERANCE_MS;
   private readonly deps: ShardTimeDeps;
+  private readonly ctx: OperationContext;
   private readonly f64s: readonly Float64Array[];
+  private readonly usage: KeyUsage;
 
-  /** `f64s` has the SHARD_F64 words of each shard. */
-  constructor(deps: ShardTimeDeps, f64s: readonly Float64Array[]) {
+  constructor(deps: ShardTimeDeps) {
     this.deps = deps;
-    this.f64s = f64s;
+    this.ctx = deps.ctx;
+    this.f64s = deps.ctx.headerTimes;
+    this.usage = deps.ctx.ks.usage;
+  }
+
+  /** Stores the clock readings for the next batch of commands, in ms. See Clock.monotonicMs. */
+  beginBatch(clockMs: number, monotonicMs: number): void {
+    this.batchClockMs = clockMs;
+    this.ctx.monotonicMs = monotonicMs;
+  }
+
+  /**
+   * Sets and returns the operation's time in unix ms: the clock or the latest time of the held shards, whichever is
+   * later (rule "time per shard"). The latches must be held.
+   */
+  enter(): number {
+    const { f64s } = this;
+    const { ids, count } = this.ctx.commandShards;
+    const clockMs = this.batchClockMs;
+    let now = clockMs;
+    this.isOperationAhead = false;
+    for (let i = 0; i < count; i++) {
+      const newestMs = f64s[ids[i]][NEWEST_MS];
+      if (Math.abs(newestMs - clockMs) > this.toleranceMs && !this.isReplay) return this.enterByClock();
+      now = Math.max(now, newestMs);
+    }
+    this.enterAt(now);
+    return now;
+  }
+
+  /** True while a journal is being replayed. A replay runs at time 0, regardless of the system clock. */
+  private get isReplay(): boolean {
+    return this.ctx.origin.replaysRecords && !this.ctx.origin.obeysUpstream;
+  }
+
+  /**
+   * The slow path of `enter`, for a shard whose time is far from the batch's clock reading: the shard was idle,
+   * the reading is old, or the system clock was changed.
+   */
+  private enterByClock(): number {
+    const { ctx } = this;
+    const now = this.advanceHeld();
+    this.batchClockMs = this.clockMs;
+    for (let i = 0; i < ctx.commandShards.count; i++) this.isOperationAhead ||= this.isAhead(ctx.commandShards.ids[i]);
+    if (!this.isOperationAhead) {
+      this.enterAt(now);
+      return now;
+    }
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
+      // Do not propagate the time from before the clock change to shards that already follow the new clock.
+      if (this.isAhead(shard) && !this.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
+      ctx.spaces[shard].clock = this.usageBits();
+    }
+    return this.appliesRecords ? this.clockMs : now;
+  }
+
+  /**
+   * Returns true if an operation at unix time `now` must wait because its shards are ahead of the clock. Writes must
+   * wait, because their expiry times would be based on the old time. If true, the caller must release the latches, and
+   * this thread is woken later.
+   */
+  waitsForTime(writes: boolean, now: number): boolean {
+    if (this.appliesRecords || !(writes || this.hidesLiveKeys(now))) return false;
+    this.deps.awaitShardTime?.();
+    return true;
+  }
+
+  /** Sets the time of the held shards. */
+  private enterAt(now: number): void {
+    const { ctx, f64s } = this;
+    const clock = this.usageBits();
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
+      // The time changes only once per millisecond. Storing it for every command would invalidate the cache line for
+      // the other workers.
+      if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
+      ctx.spaces[shard].clock = clock;
+    }
+  }
+
+  /** Returns the LRU/LFU clock value to store in keys that are accessed now. */
+  usageBits(): number {
+    const { usage } = this;
+    return usage.clockAt(usage.seconds);
   }
 
   /** Moves a shard's time as close to the clock as is allowed, and returns it. `clockMs` is a recent clock reading. */
   advance(shard: number, clockMs: number): number {
-    const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= this.toleranceMs;
+    const isNear = Math.abs(this.f64s[shard][NEWEST_MS] - clockMs) <= this.toleranceMs;
     this.clockMs = isNear ? clockMs : this.deps.nowMs();
     return this.follow(shard);
   }
@@ -59,8 +152,8 @@ export class ShardTime {
   /**
    * Reads the clock and moves the held shards' times as close to it as is allowed. Returns the latest of these times.
    */
-  advanceHeld(): number {
-    const { ids, count } = this.deps.ctx.commandShards;
+  private advanceHeld(): number {
+    const { ids, count } = this.ctx.commandShards;
     let now = (this.clockMs = this.deps.nowMs());
     for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));
     return now;
@@ -71,22 +164,22 @@ export class ShardTime {
    * node is the master of their keys.
    */
   get appliesRecords(): boolean {
-    const { ctx } = this.deps;
+    const { ctx } = this;
     return ctx.origin.obeysUpstream && (ctx.origin.replaysRecords || this.isReplica);
   }
 
   private get isReplica(): boolean {
-    return (this.deps.ctx.process[PROCESS.state] & STATE.replica) !== 0;
+    return (this.ctx.process[PROCESS.state] & STATE.replica) !== 0;
   }
 
   /** Returns true if the shard is ahead of the unix time `clockMs`. Without its latch the answer is only a hint. */
   isAhead(shard: number, clockMs: number = this.clockMs): boolean {
-    return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + this.toleranceMs;
+    return this.f64s[shard][NEWEST_MS] > this.targetMs(shard, clockMs) + this.toleranceMs;
   }
 
   /** Returns true if a shard may be added to an operation that runs at unix time `nowMs`, and adopt that time. */
   canJoin(shard: number, nowMs: number): boolean {
-    const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
+    const gapMs = nowMs - this.f64s[shard][NEWEST_MS];
     if (gapMs <= this.toleranceMs) return gapMs >= 0;
     return nowMs <= this.targetMs(shard, this.deps.nowMs()) + this.toleranceMs;
   }
@@ -95,8 +188,8 @@ export class ShardTime {
    * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a held shard
    * that is not ahead.
    */
-  hidesLiveKeys(nowMs: number): boolean {
-    const { ids, count } = this.deps.ctx.commandShards;
+  private hidesLiveKeys(nowMs: number): boolean {
+    const { ids, count } = this.ctx.commandShards;
     for (let i = 0; i < count; i++) if (!this.isAhead(ids[i]) && this.hasExpired(ids[i], nowMs)) return true;
     return false;
   }
@@ -107,7 +200,7 @@ export class ShardTime {
    * that the remaining keys are alive, and the shard's time is lowered.
    */
   markRecord(command: Command, args: Args): void {
-    const { ids, count } = this.deps.ctx.commandShards;
+    const { ids, count } = this.ctx.commandShards;
     // Writes to a history key count as part of an expiry, because expiring a key also appends to its history.
     const isExpiry =
       command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
@@ -121,15 +214,15 @@ export class ShardTime {
   private follow(shard: number): number {
     const f64 = this.f64s[shard];
     if (!this.isAhead(shard)) f64[SHARD_F64.deletionTimeoutMs] = 0;
-    else if (!this.hasExpired(shard, f64[SHARD_F64.newestMs]) || this.hasMasterStopped(shard)) this.lower(shard);
-    return (f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], this.clockMs));
+    else if (!this.hasExpired(shard, f64[NEWEST_MS]) || this.hasMasterStopped(shard)) this.lower(shard);
+    return (f64[NEWEST_MS] = Math.max(f64[NEWEST_MS], this.clockMs));
   }
 
   private lower(shard: number): void {
     const f64 = this.f64s[shard];
     const nowMs = this.targetMs(shard, this.clockMs);
-    if (f64[SHARD_F64.newestMs] - nowMs > MAX_HISTORY_BLUR_MS) f64[SHARD_F64.setBackToMs] = nowMs;
-    f64[SHARD_F64.newestMs] = nowMs;
+    if (f64[NEWEST_MS] - nowMs > MAX_HISTORY_BLUR_MS) f64[SHARD_F64.setBackToMs] = nowMs;
+    f64[NEWEST_MS] = nowMs;
     f64[SHARD_F64.deletionTimeoutMs] = f64[SHARD_F64.lifetimesMs] = 0;
   }
 
@@ -140,7 +233,7 @@ export class ShardTime {
   }
 
   private followsMaster(shard: number): boolean {
-    return this.isReplica || this.appliesRecords || this.deps.ctx.placement?.follows(shard) === true;
+    return this.isReplica || this.appliesRecords || this.ctx.placement?.follows(shard) === true;
   }
 
   /** Returns true if a replica or follower has timed out waiting for deletions. The first call starts the timeout. */
@@ -151,7 +244,7 @@ export class ShardTime {
   }
 
   private hasExpired(shard: number, nowMs: number): boolean {
-    const { ctx } = this.deps;
+    const { ctx } = this;
     const ks = ctx.spaces[shard];
     for (let db = 0; db < ks.databases; db++) {
       if (ks.expiries.firstExpiry(db) <= nowMs) return true;

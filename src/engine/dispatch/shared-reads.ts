@@ -37,17 +37,12 @@ export class SharedReads {
     this.ctx = executor.ctx;
   }
 
-  /** False if the next read has side effects: its keys are tracked, or `keymiss` notifications are enabled. */
-  get isAllowed(): boolean {
-    const { reads, settings } = this.ctx;
-    return !settings.signalsMisses && (reads === null || reads.readerWorker < 0);
-  }
-
   /** Begins an operation. Returns false if a shard is ahead of the clock, or if its commands may have to wait. */
   begin(args: Args, reply: ReplyWriter, db: number, noTouch: boolean): boolean {
     const { executor, ctx } = this;
-    const { f64s, clockMs } = executor;
-    const usageBits = executor.usageBits();
+    const f64s = ctx.headerTimes;
+    const clockMs = executor.time.batchClockMs;
+    const usageBits = executor.time.usageBits();
     let nowMs = clockMs;
     for (let i = 0; i < ctx.commandShards.count; i++) {
       nowMs = Math.max(nowMs, f64s[ctx.commandShards.ids[i]][NEWEST_MS]);
@@ -55,7 +50,7 @@ export class SharedReads {
     }
     ctx.begin(args, reply, db, nowMs, noTouch);
     ctx.writes = false;
-    return nowMs <= clockMs + executor.time.toleranceMs && !executor.hasSettlingOrKeyLocks;
+    return nowMs <= clockMs + executor.time.toleranceMs && !ctx.hasSettlingOrKeyLocks;
   }
 
   /** Like Executor.runCommand. Returns false and discards the reply if the command needs exclusive latches. */

@@ -133,7 +133,7 @@ class IndexMaintenance {
     const { executor, host } = this.worker;
     const { ctx } = executor;
     ctx.beginBackgroundStep();
-    const hasMore = indexesOf(ctx, shard).maintain(executor.enterShards(), host.clock.uptimeMs);
+    const hasMore = indexesOf(ctx, shard).maintain(executor.time.enter(), host.clock.uptimeMs);
     executor.latched.release();
     return hasMore;
   }

@@ -94,7 +94,7 @@ export class ShardSteps {
     const { executor, access } = this.worker;
     const { ctx } = executor;
     ctx.commandShards.setOne(ks.shard);
-    ctx.beginBackground(db, executor.enterShards(), true);
+    ctx.beginBackground(db, executor.time.enter(), true);
     try {
       for (const h of entries) {
         ctx.changes?.addKey(ks.shard, ks.hashOf(h));

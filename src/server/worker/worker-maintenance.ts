@@ -48,7 +48,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
   let scheduled = false;
   const run = (): void => {
     const hasMore = latency.time('expire-cycle', () => {
-      const more = shards.tick(executor.clockMs);
+      const more = shards.tick(executor.time.batchClockMs);
       dispatcher.publish();
       return more;
     });

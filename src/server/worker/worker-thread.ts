@@ -367,8 +367,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   private beat(): number {
     const { clock } = this.host;
     const now = clock.monotonicMs();
-    this.executor.clockMs = clock.wallMs();
-    this.executor.ctx.monotonicMs = now;
+    this.executor.time.beginBatch(clock.wallMs(), now);
     this.access.usage.advance(now);
     this.access.heartbeats.beat(this.start.thread, now);
     this.access.followPools();

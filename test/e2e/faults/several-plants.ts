@@ -7,9 +7,9 @@ const SEVERAL = 'src/engine/dispatch/atomic/atomic-batch.ts';
 export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
   {
     file: SEVERAL,
-    text: 'const result = executor.acquire(writes, gateBits, attempt);',
+    text: 'const result = executor.latching.acquire(writes, gateBits, attempt);',
     replacement: `if (count > 1) ctx.heldCount--;
-      const result = executor.acquire(writes, gateBits, attempt);
+      const result = executor.latching.acquire(writes, gateBits, attempt);
       ctx.heldCount = count; this.untaken = count > 1 ? latched[count - 1] : -1;`,
   },
   {

@@ -112,7 +112,7 @@ class RealDatabase implements Database {
     const words = line.split(' ').map((word) => `$${word.length}\r\n${word}\r\n`);
     const frame = Buffer.from(`*${words.length}\r\n${words.join('')}`);
     this.reader.read(frame, 0, frame.length, this.args);
-    executor.clockMs = this.data.rig.nowMs;
+    executor.time.batchClockMs = this.data.rig.nowMs;
     if (dispatcher.dispatch(session, this.args) !== ANSWERED) throw new Error(`${line} waits`);
     dispatcher.publish();
   }

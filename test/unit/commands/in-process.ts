@@ -462,7 +462,7 @@ export class InProcess {
   /** Returns the components that a benchmark drives directly. */
   parts() {
     const { dispatcher, executor, reply, session } = this;
-    executor.clockMs = session.nowMs = this.nowMs;
+    executor.time.batchClockMs = session.nowMs = this.nowMs;
     return { dispatcher, executor, reply, session };
   }
 
@@ -485,7 +485,7 @@ export class InProcess {
     this.reader.authenticated = true;
     if (this.reader.read(frame, 0, frame.length, this.args) !== frame.length)
       throw new Error('the frame was not parsed whole');
-    this.executor.clockMs = session.nowMs = this.nowMs;
+    this.executor.time.batchClockMs = session.nowMs = this.nowMs;
     this.access.usage.advance(this.nowMs);
     this.reply.resp = session.resp;
     const start = this.reply.pos;

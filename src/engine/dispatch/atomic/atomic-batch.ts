@@ -24,7 +24,7 @@ import type { Command } from '../../api/command.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
-import { BUSY, DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -102,23 +102,25 @@ export class AtomicBatch {
 
   /**
    * Acquires the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
-   * changed, and the caller must collect the shards again. For the other parameters, see `Executor.acquire`.
+   * changed, and the caller must collect the shards again. For the other parameters, see `CommandLatches.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, wanted } = this;
     wanted.copySet(this.collected);
-    const result = executor.acquire(wanted, writes, gateBits, attempt);
+    const result = executor.latching.acquire(wanted, writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
-    for (let i = 0; i < wanted.count; i++) if (this.isSettling(wanted.ids[i])) return executor.yieldToBlockedClients();
+    for (let i = 0; i < wanted.count; i++) if (this.isSettling(wanted.ids[i])) return this.giveUp(GATE);
     this.ctx.commandShards.copy(wanted);
-    const now = executor.enterShards();
-    if (executor.isAhead && executor.waitsForTime(writes, now)) {
-      executor.latched.release();
-      return BUSY;
-    }
+    const now = executor.time.enter();
+    if (executor.time.isOperationAhead && executor.time.waitsForTime(writes, now)) return this.giveUp(BUSY);
     this.begin(reply, now);
     return DONE;
+  }
+
+  private giveUp(result: ExecutionResult): ExecutionResult {
+    this.latched.release();
+    return result;
   }
 
   hasCollected(shard: number): boolean {
@@ -136,7 +138,7 @@ export class AtomicBatch {
   private begin(reply: ReplyWriter, now: number): void {
     const { executor, ctx } = this;
     ctx.begin(ctx.args, reply, 0, now, false);
-    for (let i = 0; i < ctx.commandShards.count; i++) executor.touch(ctx.commandShards.ids[i]);
+    for (let i = 0; i < ctx.commandShards.count; i++) executor.shown.touch(ctx.commandShards.ids[i]);
     this.changesBefore = ctx.counters[COUNTER.changes];
     reply.mustFinish = executor.mustFinish;
     ctx.isBatch = true;
@@ -226,18 +228,19 @@ export class AtomicBatch {
     }
     // A script without keys has held no latch so far, so a replica may have connected or a pause may have started
     // (rule "decide under the latch").
-    if (before === 0 && !(this.executor.isStateUnchanged(this.gateBits) && this.ctx.isCurrent()))
+    if (before === 0 && !(this.executor.latching.isStateUnchanged(this.gateBits) && this.ctx.isCurrent()))
       return this.releaseFrom(0);
     // Recheck the state even though latches are held, because the slot table changes without latches.
-    if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged(this.gateBits)) return this.releaseFrom(before);
+    if (this.ctx.splitsBySlot && !this.executor.latching.isStateUnchanged(this.gateBits))
+      return this.releaseFrom(before);
     if (before === 0) this.ctx.counters[COUNTER.latchHolds]++;
-    const clock = this.executor.usageBits();
+    const clock = this.executor.time.usageBits();
     for (let i = before; i < latched.shards.count; i++) {
       const shard = latched.shards.ids[i];
-      this.executor.f64s[shard][NEWEST_MS] = this.ctx.nowMs;
+      this.executor.ctx.headerTimes[shard][NEWEST_MS] = this.ctx.nowMs;
       this.ctx.spaces[shard].clock = clock;
       this.ctx.listening |= this.ctx.headerWords[shard][SHARD.interest];
-      this.executor.touch(shard);
+      this.executor.shown.touch(shard);
     }
     return true;
   }

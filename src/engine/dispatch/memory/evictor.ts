@@ -275,7 +275,7 @@ export class Evictor implements ShardLimits {
     if (!executor.latching.tryShard(shard)) return false;
     // Blocked clients must be served first.
     if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) === 0) {
-      ctx.beginBackground(0, executor.enterShards(), false);
+      ctx.beginBackground(0, executor.time.enter(), false);
       // Stop if the memory rules changed, because the new rules may protect the sampled keys.
       if (ctx.memoryRules === this.rules) this.entered = shard;
     }

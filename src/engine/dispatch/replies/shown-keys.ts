@@ -14,9 +14,10 @@ import type { KeyChanges } from '../../api/records/key-changes.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { ShardRouter } from '../shard-router.ts';
 import { type BatchEffects, HEAD } from './batch-effects.ts';
+import { recordWaits } from './durability-waits.ts';
 
 /**
- * Stores the journal positions in BatchEffects. Call `atStart` for each latched shard, and `record` after each command.
+ * Stores the journal positions in BatchEffects. Call `touch` for each latched shard, and `record` after each command.
  */
 export class ShownKeys {
   private readonly ctx: OperationContext;
@@ -31,11 +32,35 @@ export class ShownKeys {
     this.batch = batch;
   }
 
+  /** Records that the operation uses `shard`, so replies may have to wait for its journal. Call after `ctx.begin`. */
+  touch(shard: number): void {
+    this.batch.touch(shard, this.atStart(shard));
+  }
+
+  /** Works like `touch` for all shards of a command. */
+  touchCommand(command: Command, args: Args): void {
+    const { ctx } = this;
+    if (ctx.rules !== null) this.touchByDurabilityRule(command, args);
+    else for (let i = 0; i < ctx.commandShards.count; i++) this.touch(ctx.commandShards.ids[i]);
+  }
+
+  /**
+   * Like `touch`, but each key's durability rule decides whether the reply waits for an fsync
+   * (rule "durable before visible", rule "durability by key").
+   */
+  touchByDurabilityRule(command: Command, args: Args): void {
+    const { ctx, router, batch } = this;
+    for (let i = 0; i < ctx.commandShards.count; i++)
+      batch.mark(ctx.commandShards.ids[i], this.atStart(ctx.commandShards.ids[i]));
+    const keys = router.keysOf(command, args);
+    recordWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
+  }
+
   /**
    * Returns the journal position of a latched shard on which an operation depends even before it uses a key. For
    * example, FCALL depends on an earlier FUNCTION LOAD. Call it after `ctx.begin`.
    */
-  atStart(shard: number): number {
+  private atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
     if (!this.ctx.mayUse(shard)) return 0;
     this.batch.replies?.recordUse(shard);

@@ -10,9 +10,9 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
 import type { Session } from '../../api/session/session.ts';
-import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { Executor } from '../executor.ts';
+import { trackReads } from '../key-signals.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
 import {
   encodeForward,
@@ -38,7 +38,6 @@ export interface ForwardedCommandsDeps {
   executor: Executor;
   reply: ReplyWriter;
   replies: CommandReplies;
-  reads: ReadTracking;
   /** This thread's counters. */
   counters: Float64Array;
 }
@@ -69,10 +68,10 @@ export class ForwardedCommands {
    * message, or for the memory that is left.
    */
   forward(session: Session, command: Command, args: Args, owner: number, tracks: boolean): boolean {
-    const { transport, executor, reads, counters } = this.deps;
+    const { transport, executor, counters } = this.deps;
     const bytes = forwardMessageBytes(args);
     if (bytes > transport.maxMessageBytes(owner) || !canAllocateBuffers(COPIES_PER_MESSAGE * bytes)) return false;
-    if (tracks) executor.rememberReads(command, args, reads, session);
+    if (tracks) trackReads(executor.ctx, executor.router, command, args, session);
     // Free this thread's copies of large values, because the owning worker makes its own.
     executor.ctx.large.dropPrivates();
     session.park();

@@ -300,7 +300,7 @@ export class BlockedClients implements WaitingClients {
    * Otherwise each sync would wake this thread, which would request another sync, in an endless loop.
    */
   private awaitSync({ server }: Session, positions: readonly number[]): void {
-    if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
+    if (!areSynced(server.journals, positions)) this.answers!.executor.latching.awaitJournal(positions);
   }
 
   private endDurable(): void {

@@ -185,11 +185,11 @@ export class ReadyKeys {
     this.serving = true;
     // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
     // served.
-    executor.clockMs = this.nowMs();
+    executor.time.batchClockMs = this.nowMs();
     const latchedBefore = this.latched.shards.count;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
-      const nowMs = executor.time.advance(this.readyShards[at], executor.clockMs);
+      const nowMs = executor.time.advance(this.readyShards[at], executor.time.batchClockMs);
       this.serveKey(this.readyShards[at], this.readyEntries[at], nowMs);
     }
     this.head = this.readyShards.length = this.readyEntries.length = 0;
@@ -254,7 +254,7 @@ export class ReadyKeys {
     reply.max = executor.memory.maxReplyBytes;
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
-    const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);
+    const waitsForTime = executor.time.isOperationAhead && executor.time.waitsForTime(command.isWrite, ctx.nowMs);
     if (refusal === null && !waitsForTime && isReady !== undefined && !isReady(ctx, args)) {
       // `isReady` may have removed expired keys.
       executor.publishBackground();
@@ -329,7 +329,7 @@ export class ReadyKeys {
   /** Begins the client's command. Its time is not before that of its shards (rule "time per shard"). */
   private begin(): void {
     const { executor, ctx, args, reply, who } = this;
-    ctx.begin(args, reply, who.db, executor.enterShards(), (who.options & REQUEST_OPTION.noTouch) !== 0);
+    ctx.begin(args, reply, who.db, executor.time.enter(), (who.options & REQUEST_OPTION.noTouch) !== 0);
     // `isReady` only reads.
     ctx.writes = false;
     ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
@@ -379,8 +379,8 @@ export class ReadyKeys {
     if (!executor.latching.acquireWaiting(ctx.commandShards, priority)) return false;
     this.attempts = 0;
     for (const shard of ctx.commandShards) executor.batch.touch(shard);
-    executor.clockMs = this.nowMs();
-    ctx.beginBackground(0, executor.enterShards(), false);
+    executor.time.batchClockMs = this.nowMs();
+    ctx.beginBackground(0, executor.time.enter(), false);
     this.readyShards.push(...this.unsettledShards);
     this.readyEntries.push(...this.unsettledEntries);
     this.unsettledShards = [];

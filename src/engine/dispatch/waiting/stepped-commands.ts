@@ -80,10 +80,10 @@ export class StepRun {
     const { ctx } = executor;
     ctx.commandShards.setOne(this.shard);
     if (command.spec.sharesSteps) {
-      const shared = executor.acquireShared(ctx.commandShards, gateBits, attempt);
+      const shared = executor.latching.acquireShared(ctx.commandShards, gateBits, attempt);
       if (shared === GATE || (shared === DONE && this.sharedStep(db))) return shared;
     }
-    const acquired = executor.acquire(ctx.commandShards, command.isWrite, gateBits, attempt);
+    const acquired = executor.latching.acquire(ctx.commandShards, command.isWrite, gateBits, attempt);
     if (acquired !== DONE) return acquired;
     const result = executor.beginExclusive(command, this.args, ctx.reply, db, true);
     ctx.writes = command.isWrite;

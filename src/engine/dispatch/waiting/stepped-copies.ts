@@ -51,7 +51,7 @@ export class SteppedCopies {
         if (attempt.priority) executor.latching.leavePriority();
         return BUSY;
       }
-      const acquired = executor.acquire(executor.ctx.commandShards, true, gateBits, attempt);
+      const acquired = executor.latching.acquire(executor.ctx.commandShards, true, gateBits, attempt);
       if (acquired !== DONE) return acquired;
       if (!needsSteps(executor.ctx, call))
         return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;

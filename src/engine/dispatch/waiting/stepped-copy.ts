@@ -115,14 +115,14 @@ export class CopyRun {
     const later = waitingAttempt(false);
     let outcome: ExecutionResult | typeof MORE = MORE;
     for (let attempt = first; outcome === MORE && !this.parts?.isBehind; attempt = later) {
-      outcome = executor.acquire(this.ctx.commandShards, true, gateBits, attempt);
+      outcome = executor.latching.acquire(this.ctx.commandShards, true, gateBits, attempt);
       if (outcome === DONE) outcome = this.step();
       if (uptimeMs() >= endMs) break;
     }
     if (outcome !== MORE) return outcome;
     if (first.priority) executor.latching.leavePriority();
     if (this.parts !== null) journals[this.to.shard].drain();
-    if (this.parts?.isBehind) executor.awaitJournal();
+    if (this.parts?.isBehind) executor.latching.awaitJournal();
     // Check again after registering, because the journal may have caught up in between.
     return this.parts?.isBehind ? BUSY : GATE;
   }

@@ -242,7 +242,7 @@ export class WaitingCommands {
   /** Serves blocked clients that need latches of several shards. */
   private serveBlockedClients(): void {
     const { executor, server, readyKeys, latchPriority } = this.deps;
-    executor.clockMs = server.nowMs();
+    executor.time.batchClockMs = server.nowMs();
     const priority = this.prioritized === null || this.prioritized === readyKeys;
     if (priority) this.prioritized = readyKeys;
     if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
@@ -261,7 +261,7 @@ export class WaitingCommands {
       this.abandon(item);
       return true;
     }
-    executor.clockMs = server.nowMs();
+    executor.time.batchClockMs = server.nowMs();
     const start = reply.mark();
     const { resp, max } = reply;
     reply.resp = item.resp;

@@ -153,7 +153,7 @@ export class SlotGate {
    */
   private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
     if (!this.executor.latching.tryShard(this.keys.shard, SPIN_MICROS)) return CONFIRM;
-    const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
+    const verdict = this.admitKeys(session, command, args, this.executor.time.enter());
     this.executor.latched.release();
     return typeof verdict === 'string' ? verdict : CONFIRM;
   }

@@ -54,7 +54,7 @@ export class SlotPlacement extends Placement {
     gate.keys.locate(session, command, args);
     // If that latch is not held, the request accesses no key: it names only channels, or it fails.
     if (!executor.latched.has(gate.keys.shard)) return RUN;
-    return gate.admitKeys(session, command, args, executor.enterShards());
+    return gate.admitKeys(session, command, args, executor.time.enter());
   }
 
   beginBatch(session: Session, bits: number): boolean {

@@ -155,12 +155,13 @@ export class EntryApplier {
    */
   private enterShards(leaderMs: number, { first, end }: ShardRange, nowMs: number): number {
     const { executor } = this;
-    const { ctx, f64s } = executor;
+    const { ctx } = executor;
+    const f64s = ctx.headerTimes;
     const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MAX_AHEAD_MS);
     for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
-    executor.clockMs = nowMs;
-    const shardsMs = executor.enterShards();
-    const entryMs = Math.min(leaderMs, executor.clockMs + offsetMs);
+    executor.time.batchClockMs = nowMs;
+    const shardsMs = executor.time.enter();
+    const entryMs = Math.min(leaderMs, executor.time.batchClockMs + offsetMs);
     for (const shard of ctx.commandShards) {
       const f64 = f64s[shard];
       f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], entryMs);

@@ -62,7 +62,7 @@ export class EntryQueue {
     const { eventBits } = changes;
     changes.eventBits = 0;
     try {
-      this.applySlice(worker.executor.clockMs);
+      this.applySlice(worker.executor.time.batchClockMs);
     } catch (error) {
       if (error instanceof HalfAppliedError) {
         const advice = `Replace this member. If no member can apply the log entry: ${ADVICE_FOR_BAD_ENTRIES}`;

@@ -147,7 +147,7 @@ class RecordLoad {
   private run(command: Command, args: Args, db: number, offset: number): boolean {
     const { executor, access, nowMs } = this.deps;
     const { reply } = this;
-    executor.clockMs = 0;
+    executor.time.batchClockMs = 0;
     if (command.isScript) return this.ownScripts().run(command, args, db, reply, access.stateBits());
     if (command.run === null) {
       if (SCRIPT_RECORDS.has(command.fullName)) this.ownScripts().runForSession(command, args, reply);
@@ -157,7 +157,7 @@ class RecordLoad {
     const error = this.applier.route(command, args, db, ANY_SHARD);
     if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
     const relative = hasRelativeTtl(command.fullName, args);
-    if (relative) executor.clockMs = nowMs();
+    if (relative) executor.time.batchClockMs = nowMs();
     if (this.applier.apply(command, args, db, reply, access.stateBits(), FIRST_ATTEMPT) !== DONE) return false;
     if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
     return true;

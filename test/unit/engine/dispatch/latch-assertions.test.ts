@@ -1,11 +1,13 @@
 /** Checks that the tests run with the engine's assertions, and that each assertion finds a planted violation. */
+
 import { expect, test, vi } from 'vitest';
+import { DONE } from '../../../../src/engine/api/session/verdict.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 test.each<[string, (executor: Executor) => unknown]>([
-  ['runs without the latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(true)],
-  ['under the shared latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockImplementation(latching.shareIfFree)],
+  ['runs without the latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(DONE)],
+  ['under the shared latch', ({ latching }) => (latching.acquireSpinning = latching['shareIfFree'])],
   ['held after a command', ({ latched }) => vi.spyOn(latched, 'release').mockReturnValue()],
   ['held while a command acquires', ({ latched }) => latched.latches[0].tryAcquire()],
   ['session is still set after a command', ({ ctx }) => vi.spyOn(ctx, 'exit').mockReturnValue()],

@@ -34,7 +34,7 @@ class Pipelines {
   send(commands: readonly Command[], session: Session = this.server.session, stopAt = WIDE, untimed = 1000): string {
     const { dispatcher, executor, reply } = this.server.parts();
     this.server.timing.countdown.fill(untimed);
-    executor.clockMs = this.server.nowMs;
+    executor.time.batchClockMs = this.server.nowMs;
     const words = (command: Command) =>
       `*${command.length}\r\n${command.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`;
     const input = Buffer.from(commands.map(words).join(''));
@@ -92,13 +92,13 @@ const zigzag = (name: string, count: number): Command[] =>
 function acquisitions(pipelines: Pipelines, commands: readonly Command[]): string {
   let seen = '';
   const { latching } = pipelines.server.parts().executor;
-  const acquire = latching.acquire.bind(latching);
-  latching.acquire = (wanted, shares) => {
+  const acquire = latching.acquireSpinning.bind(latching);
+  latching.acquireSpinning = (wanted, shares) => {
     seen += ` ${(shares ? 's' : 'x').repeat(wanted.count)}`;
     return acquire(wanted, shares);
   };
   pipelines.send(commands);
-  latching.acquire = acquire;
+  latching.acquireSpinning = acquire;
   return seen.trim();
 }
 

@@ -115,8 +115,8 @@ describe('a master', () => {
     send('SET', a, 'v', 'PX', 500);
     const { executor } = worker;
     expect(executor.time.advance(0, rig.nowMs + HOUR)).toBe(rig.nowMs);
-    executor.clockMs = rig.nowMs + HOUR;
-    expect(executor.enterShards()).toBe(rig.nowMs);
+    executor.time.batchClockMs = rig.nowMs + HOUR;
+    expect(executor.time.enter()).toBe(rig.nowMs);
     expect(send('GET', a)).toBe(V);
   });
 

@@ -109,7 +109,7 @@ test('a running batch can take more latches if they are free and their shards ar
     list.select((shard) => shards.includes(shard));
     return list;
   };
-  executor.clockMs = rig.nowMs;
+  executor.time.batchClockMs = rig.nowMs;
   atomicBatch.beginCollecting();
   atomicBatch.collectShard(0);
   expect(atomicBatch.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);

@@ -332,7 +332,7 @@ export class RigWorker {
     const frame = Buffer.concat(parts);
     this.reader.authenticated = true;
     this.reader.read(frame, 0, frame.length, this.args);
-    this.executor.clockMs = this.rig.nowMs;
+    this.executor.time.batchClockMs = this.rig.nowMs;
     this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
     this.dispatcher.publish();

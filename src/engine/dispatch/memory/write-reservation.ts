@@ -1,0 +1,123 @@
+/** Reserves what a write can need before its handler runs (rule "nothing fails under a latch"). */
+
+import type { Args } from '../../../resp/args.ts';
+import { bulkBytes } from '../../../resp/reply-writer.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../../api/budget.ts';
+import type { Command } from '../../api/command.ts';
+import { ERR } from '../../api/errors.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import type { ShardRouter } from '../shard-router.ts';
+import type { MemoryBudget } from './memory-budget.ts';
+
+// V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
+const MIN_REFUSED_BYTES = MIN_REFUSED_VALUE_BYTES;
+const DENY_OOM = FLAG.denyoom;
+
+/** Memory reserved for a write in addition to its arguments: for table growth, a heap page, and small results. */
+const SLACK_BYTES = 1 << 20;
+/** The largest single block allocated from SLACK_BYTES: a table page with its header. */
+const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
+/** Memory that `denyoom` commands must leave free for other writes (EXPIRE, RENAME, LTRIM …). */
+const EMERGENCY_BYTES = 1 << 20;
+
+/** Checks the memory limits and reserves memory for the writes of one executor. The latches must be held. */
+export class WriteReservation {
+  private readonly ctx: OperationContext;
+  private readonly memory: MemoryBudget;
+  private readonly journals: readonly Journal[];
+  private readonly router: ShardRouter;
+
+  constructor(ctx: OperationContext, memory: MemoryBudget, journals: readonly Journal[], router: ShardRouter) {
+    this.ctx = ctx;
+    this.memory = memory;
+    this.journals = journals;
+    this.router = router;
+  }
+
+  /**
+   * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also leave
+   * EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
+   * error reply. `isBuilt` is true if the command's value was built in steps.
+   */
+  reserve(command: Command, args: Args, isBuilt: boolean): string | null {
+    const ctx = this.ctx;
+    const frame = args.ends[args.count - 1] - args.starts[0];
+    const deniable = (command.flagBits & DENY_OOM) !== 0;
+    const refusal = deniable ? this.refuseByLimits(command, args, frame, isBuilt) : null;
+    if (refusal !== null) return refusal;
+    // The RDB reader reserves memory element by element, because a DUMP payload can be larger than the largest block.
+    const isDecoded = isBuilt || (command.payloadArg !== 0 && command.spec.payloadSource === undefined);
+    const own = frame - (isDecoded ? args.length(command.payloadArg) : ctx.large.privateBytes);
+    const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
+    const largest = own + LARGEST_OWN_BLOCK_BYTES;
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
+      if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return ERR.OOM;
+      const recordBytes = frame > SLACK_BYTES ? this.recordBytesIn(shard, command, args, frame) : frame;
+      if (!ctx.records.hasCapacity(shard, recordBytes + SLACK_BYTES, ctx.isBatch))
+        return this.journals[shard]?.isChainFull === false ? ERR.OOM : ERR.JOURNAL_FULL;
+    }
+    return null;
+  }
+
+  /** Returns the error if maxmemory, the container's limit or a memory rule rejects a `denyoom` command, or null. */
+  private refuseByLimits(command: Command, args: Args, frameBytes: number, isBuilt: boolean): string | null {
+    const { ctx, memory } = this;
+    if ((memory.maxBytes !== 0 || ctx.memoryRules !== null) && !ctx.inScript && !ctx.origin.obeysUpstream) {
+      const { isInQueuedExec } = this;
+      // This command's large values that are already copied or built count as used memory, so exclude them here.
+      const bytes = -ctx.large.privateBytes;
+      if (
+        memory.maxBytes !== 0 &&
+        !isBuilt &&
+        (isInQueuedExec ? memory.isContainerFull(bytes) : memory.isRefusing(bytes))
+      )
+        return ERR.OVER_MAXMEMORY;
+      const refusal = ctx.memoryRules === null || isInQueuedExec ? null : memory.rules.refusal(command, args, ctx.db);
+      if (refusal !== null) return refusal;
+    }
+    return frameBytes >= MIN_REFUSED_BYTES && this.isLargerThanMemoryLimit(command, args, frameBytes)
+      ? NEVER_FITS
+      : null;
+  }
+
+  /** True while EXEC runs queued commands, whose memory limits were checked before (rule "admitted as a whole"). */
+  private get isInQueuedExec(): boolean {
+    const { session } = this.ctx;
+    return session?.isExecuting === true && session.transactionBody === null;
+  }
+
+  /** Returns the bytes of a large command that go to one shard's journal, so that not every shard reserves all. */
+  private recordBytesIn(shard: number, command: Command, args: Args, frameBytes: number): number {
+    const { isCrossShard, shardOfArg } = this.ctx;
+    const step = command.spec.argumentsPerKey;
+    if (!isCrossShard || step === undefined) return frameBytes;
+    let bytes = 0;
+    for (let key = 1; key + step <= args.count; key += step) {
+      if (shardOfArg[key] !== shard) continue;
+      for (let arg = key; arg < key + step; arg++) bytes += bulkBytes(args.length(arg));
+    }
+    return bytes;
+  }
+
+  /**
+   * Returns true if a client's arguments exceed maxmemory, or an argument exceeds the memory rule of the preceding key.
+   * Storing such a value would evict all other keys, and then the new key itself.
+   */
+  private isLargerThanMemoryLimit(command: Command, args: Args, frameBytes: number): boolean {
+    const { ctx, router } = this;
+    const { memoryRules, shardLimits } = ctx;
+    if (ctx.isRecord || command.spec.keys.length === 0) return false;
+    if (frameBytes > shardLimits.maxBytesOf(-1)) return true;
+    const keys = memoryRules === null ? 0 : router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const key = router.keyArgs[i];
+      const maxBytes = shardLimits.maxBytesOf(memoryRules!.ruleOf(ctx.db, args.buf, args.starts[key], args.ends[key]));
+      for (let arg = key; arg < (i + 1 < keys ? router.keyArgs[i + 1] : args.count); arg++)
+        if (args.length(arg) > Math.max(maxBytes, MIN_REFUSED_BYTES)) return true;
+    }
+    return false;
+  }
+}
