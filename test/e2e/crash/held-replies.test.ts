@@ -203,12 +203,12 @@ describeSkein('while syncs are held back', () => {
     const server = await start({ workers: 1 }, [
       {
         file: 'src/engine/dispatch/replies/shown-keys.ts',
-        text: 'if (hasChanged) changes.addAll(ctx.held[i]);',
+        text: 'if (hasChanged) changes.addAll(ctx.commandShards.ids[i]);',
         replacement: '',
       },
       {
         file: 'src/engine/dispatch/replies/shown-keys.ts',
-        text: 'this.batch.mark(ctx.held[i], HEAD);',
+        text: 'this.batch.mark(ctx.commandShards.ids[i], HEAD);',
         replacement: '',
       },
       {

@@ -20,7 +20,7 @@ export const LPUSH_NOT_RECORDED: Plant = {
 export const SADD_FAILS_HALFWAY: Plant = {
   file: EXECUTOR,
   text: STAGE,
-  replacement: `if (ctx.replaysRecords && command.fullName === 'sadd') throw new Error('planted'); ${STAGE}`,
+  replacement: `if (ctx.origin.replaysRecords && command.fullName === 'sadd') throw new Error('planted'); ${STAGE}`,
 };
 
 /** Runs `skein check` with `input` as the answers to its questions. */

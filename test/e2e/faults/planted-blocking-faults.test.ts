@@ -14,7 +14,7 @@ const ROUND_MS = 10_000;
 const LISTENERS = 'src/engine/dispatch/modification-notifier.ts';
 const RECORDS = 'src/engine/stats/client-records.ts';
 const CLAIM = 'return Atomics.compareExchange(this.i32, index, ticket, ticket | 1) === ticket;';
-const SERVE = 'this.readyKeys.serve(ctx);';
+const SERVE = 'this.readyKeys.serve();';
 
 const SLOW_SERVING: Plant[] = [{ file: LISTENERS, text: SERVE, replacement: `${busy(100)} ${SERVE}` }];
 const CLAIM_NOT_EXCHANGED: Plant[] = [
@@ -30,7 +30,7 @@ const SERVED_AFTER_RELEASE: Plant[] = [
     file: LISTENERS,
     text: SERVE,
     replacement: `const { latches } = this.readyKeys.executor.latching;
-      const mine = Array.from(ctx.held.subarray(0, ctx.heldCount));
+      const mine = Array.from(this.readyKeys.latched.shards);
       for (const shard of mine) latches[shard].release();
       ${busy(100)}
       for (const shard of mine) while (!latches[shard].acquireSpin(1000));

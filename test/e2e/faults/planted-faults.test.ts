@@ -3,6 +3,7 @@
  * of rounds, and a control run with the same delays but no fault must pass. FAULT_ROUNDS=200 raises the number of
  * rounds for both.
  */
+
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -10,6 +11,7 @@ import { counterCommand, groupCommand, type Race, race, singleKeyCommand } from 
 import { expectLinearizable } from '../checkers/history.ts';
 import type { StringOperation } from '../checkers/string-model.ts';
 import { firstViolation } from './first-violation.ts';
+import { RELEASES_ONLY_HELD } from './several-plants.ts';
 
 const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 150);
 const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 6);
@@ -21,49 +23,38 @@ const RUNS = 'src/engine/dispatch/pipeline-batch-runner.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
-/**
- * Source fragments to patch: the latch release of a single command, the latch release of a pipeline batch, and the
- * point just before the handler runs.
- */
-const RELEASE = '    this.latching.release();\n    if (this.large.active';
-const RELEASE_OF_RUN = 'for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();';
-const BEGIN = 'this.touchHeld(command, args);\n      if (attempt.waits)';
+const LATCHES = 'src/engine/dispatch/command-latches.ts';
+/** The point just before the handler of a single command runs. */
+const BEGIN = 'if (!this.runAndPublish(command, args, reply, isShared, attempt))';
+/** Releases the latches but leaves them in the latch set, so that the operation continues. */
+const RELEASE = 'for (const latch of this.ctx.latched.latches) if (latch.held()) latch.release();';
 
 /** Adds a delay between each key lookup and the use of its result, to widen the race window. */
 const SLOW_LOOKUP: Plant = {
-  file: 'src/engine/api/command-context.ts',
+  file: 'src/engine/api/operation-context.ts',
   text: 'const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);',
   replacement: `const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]); ${busy(15)}`,
 };
-const NO_RELEASE_AT_END: Plant[] = [
-  { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active' },
-  { file: RUNS, text: RELEASE_OF_RUN, replacement: '' },
-];
 const LATCH_NOT_TAKEN: Plant[] = [
   SLOW_LOOKUP,
   {
-    file: EXECUTOR,
-    text: 'attempt.waits ? latching.acquireWaiting(attempt.priority) : latching.acquire()',
+    file: LATCHES,
+    text: 'attempt.waits ? this.acquireWaiting(wanted, attempt.priority) : this.acquireSpinning(wanted)',
     replacement: 'true',
   },
-  { file: EXECUTOR, text: '!this.sharedReads.isAllowed', replacement: 'true' },
-  ...NO_RELEASE_AT_END,
+  { file: LATCHES, text: 'if (this.hasReadEffects)', replacement: 'if (true)' },
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
-  ...NO_RELEASE_AT_END,
-  { file: EXECUTOR, text: BEGIN, replacement: `this.latching.release(); ${BEGIN}` },
-  { file: RUNS, text: 'let continues = true;', replacement: `let continues = true; ${RELEASE_OF_RUN}` },
+  RELEASES_ONLY_HELD,
+  { file: EXECUTOR, text: BEGIN, replacement: `${RELEASE} ${BEGIN}` },
+  { file: RUNS, text: 'let continues = true;', replacement: `let continues = true; ${RELEASE}` },
 ];
 /** A pipeline batch releases its latches after the first command, and runs the remaining commands without them. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
-  { file: RUNS, text: RELEASE_OF_RUN, replacement: `if (to === from) ${RELEASE_OF_RUN}` },
-  {
-    file: RUNS,
-    text: 'this.lastReplyAt = start;',
-    replacement: `this.lastReplyAt = start; if (i === from) ${RELEASE_OF_RUN}`,
-  },
+  RELEASES_ONLY_HELD,
+  { file: RUNS, text: 'this.lastReplyAt = start;', replacement: `this.lastReplyAt = start; ${RELEASE}` },
   { file: RUNS, text: '!this.latches[args.keyShard].isContended() &&', replacement: '' },
 ];
 /** A writer does not wait for readers that hold the latch in shared mode. */
@@ -96,8 +87,8 @@ const ANSWERED_TOO_EARLY: Plant[] = [
   },
   {
     file: DISPATCHER,
-    text: 'args, owner))\n      this.waiting.add(session, command, args);',
-    replacement: 'args, owner)) this.waiting.add(session, command, args); if (!session.parked) return ANSWERED;',
+    text: 'args, owner, tracks)) return PARKED;',
+    replacement: 'args, owner, tracks)) return session.parked ? PARKED : ANSWERED;',
   },
 ];
 

@@ -24,7 +24,7 @@ const SLOW: Plant = { file: SCRIPTS, text: BEFORE_A_CALL, replacement: `${busy(6
 const RELEASED_BETWEEN_CALLS: Plant[] = [
   {
     ...SLOW,
-    replacement: `const mine = Array.from(this.atomicBatch.latched.subarray(0, this.atomicBatch.latchedCount)).sort((a, b) => a - b);
+    replacement: `const mine = Array.from(this.atomicBatch.latched.shards).sort((a, b) => a - b);
       for (const shard of mine) this.executor.latching.latches[shard].release();
       ${busy(60)}
       for (const shard of mine) while (!this.executor.latching.latches[shard].acquireSpin(1000));

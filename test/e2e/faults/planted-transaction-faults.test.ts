@@ -27,7 +27,7 @@ const RELEASED_BETWEEN_COMMANDS: Plant[] = [
   {
     ...SLOW,
     replacement: `session.parked = false; const start = reply.pos;
-      const mine = Array.from(this.atomicBatch.latched.subarray(0, this.atomicBatch.latchedCount));
+      const mine = Array.from(this.atomicBatch.latched.shards);
       for (const shard of mine) executor.latching.latches[shard].release();
       ${busy(60)}
       for (const shard of mine) while (!executor.latching.latches[shard].acquireSpin(1000));`,

@@ -3,32 +3,33 @@ import type { Plant } from '../../support/planted-server.ts';
 
 const SEVERAL = 'src/engine/dispatch/atomic/atomic-batch.ts';
 
+/** Lets the latch set contain shards whose latches the thread does not hold. */
+export const RELEASES_ONLY_HELD: Plant = {
+  file: 'src/storage/shard/latch-set.ts',
+  text: 'latches[ids[i]].release();',
+  replacement: 'if (latches[ids[i]].held()) latches[ids[i]].release();',
+};
+
 /** The last of the latches needed before the first command is not acquired. */
 export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
+  RELEASES_ONLY_HELD,
   {
     file: SEVERAL,
-    text: 'const result = executor.latching.acquire(writes, gateBits, attempt);',
-    replacement: `if (count > 1) ctx.heldCount--;
-      const result = executor.latching.acquire(writes, gateBits, attempt);
-      ctx.heldCount = count; this.untaken = count > 1 ? latched[count - 1] : -1;`,
-  },
-  {
-    file: SEVERAL,
-    text: 'this.executor.latching.latches[shard].release();',
-    replacement: 'if (shard !== this.untaken) this.executor.latching.latches[shard].release();',
+    text: 'const result = executor.latching.acquire(wanted, writes, gateBits, attempt);',
+    replacement: `const { count } = wanted;
+      if (count > 1) wanted.count--;
+      const result = executor.latching.acquire(wanted, writes, gateBits, attempt);
+      wanted.count = count;
+      if (result === DONE && count > 1) this.latched.add(wanted.ids[count - 1]);`,
   },
 ];
 
 /** A running script continues without an additional latch if that latch is busy. */
 export const BUSY_LATCH_NOT_TAKEN: readonly Plant[] = [
+  RELEASES_ONLY_HELD,
   {
     file: SEVERAL,
-    text: 'if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);',
-    replacement: 'if (!this.executor.latching.latches[shard].tryAcquire()) (this.untaken ??= new Set()).add(shard);',
-  },
-  {
-    file: SEVERAL,
-    text: 'this.executor.latching.latches[shard].release();',
-    replacement: 'if (this.untaken?.delete(shard) !== true) this.executor.latching.latches[shard].release();',
+    text: 'if (!latched.tryAcquire(shard)) return this.releaseFrom(before);',
+    replacement: 'if (!latched.tryAcquire(shard)) latched.add(shard);',
   },
 ];

@@ -69,8 +69,8 @@ const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_last_bgrewrite_statu
 /** A script that needs an additional shard always finds its latch busy, so the script is rolled back and restarted. */
 const BUSY_LATCHES: Plant = {
   file: 'src/engine/dispatch/atomic/atomic-batch.ts',
-  text: 'tryLatchMore(shards: Int32Array, count: number): boolean {',
-  replacement: 'tryLatchMore(shards: Int32Array, count: number): boolean { if (count > 0) return false;',
+  text: 'tryLatchMore(wanted: ReadonlyShardList): boolean {',
+  replacement: 'tryLatchMore(wanted: ReadonlyShardList): boolean { if (wanted.count > 0) return false;',
 };
 /** Defragmentation moves every block that is in a slab. */
 const SPARSE_SLABS: Plant = {

@@ -269,9 +269,13 @@ test('a temporary index does not expire on a replica, and its timeout restarts a
 
 test('a script that is rolled back leaves the index unchanged', async () => {
   // Plant a fault: a script that needs an additional shard finds its latch busy, so it is rolled back and restarted.
-  const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
+  const text = 'tryLatchMore(wanted: ReadonlyShardList): boolean {';
   const build = planted([
-    { file: 'src/engine/dispatch/atomic/atomic-batch.ts', text, replacement: `${text} if (count > 0) return false;` },
+    {
+      file: 'src/engine/dispatch/atomic/atomic-batch.ts',
+      text,
+      replacement: `${text} if (wanted.count > 0) return false;`,
+    },
   ]);
   const client = await (await servers.start({ ...build, skeinOptions: { workers: 1, shards: 8 } })).connect();
   await client.must(...createIndex(false));

@@ -75,13 +75,13 @@ describeSkein('a long command', () => {
 
   const byWriter: Plant = {
     file: 'src/engine/dispatch/executor.ts',
-    text: '    this.latching.release();\n    if (this.large.active',
-    replacement: "    if (command.fullName !== 'getdel') this.latching.release(); if (this.large.active",
+    text: '    this.latched.release();\n    if (this.large.active',
+    replacement: "    if (command.fullName !== 'getdel') this.latched.release(); if (this.large.active",
   };
   const byReader: Plant = {
     file: 'src/engine/dispatch/executor.ts',
-    text: '    this.latching.release();\n    if (this.large.active',
-    replacement: "    if (command.fullName !== 'strlen') this.latching.release(); if (this.large.active",
+    text: '    this.latched.release();\n    if (this.large.active',
+    replacement: "    if (command.fullName !== 'strlen') this.latched.release(); if (this.large.active",
   };
 
   test.each([
