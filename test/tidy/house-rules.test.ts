@@ -67,6 +67,13 @@ describe('the project', () => {
     expect(sources.flatMap(undocumented)).toEqual([]);
   });
 
+  test('only the engine assigns the fields of an operation, other than the result of a lookup', () => {
+    const assignment = /\bctx\.(?!ks\b|entry\b)\w+(\+\+|--| [|+?-]*= )/;
+    const outside = sources.filter(({ path }) => /^src\/(?!engine\/|lua\/)/.test(path));
+    expect(outside.length).toBeGreaterThan(500);
+    expect(outside.filter(({ text }) => assignment.test(text)).map(({ path }) => path)).toEqual([]);
+  });
+
   test('comments cite rules that docs/internals/rules.md has', () => {
     const names = ruleNames(readFileSync(join(PROJECT_DIRECTORY, 'docs/internals/rules.md'), 'utf8'));
     const cited = sources.filter(({ path }) => !path.startsWith('test/tidy/'));

@@ -138,7 +138,8 @@ export function longComments({ path, text }: Source): string[] {
 export function undocumented({ path, text }: Source): string[] {
   if (!PRODUCT.test(path)) return [];
   const exported = /(?<!\*\/\n)^export (?:async |abstract )?(?:function\*?|class) (\w+)([^{]*)/gm;
-  const handler = /^\(\s*\w+: (CommandContext|Session),\s+\w+: Args,\s+\w+: ReplyWriter,?\s*\): void/;
+  const handler =
+    /^\(\s*\w+: (CommandContext|Session),\s+\w+: Args,\s+\w+: ReplyWriter(,\s+[^:]+: Prepared)?,?\s*\): void/;
   const found = [...text.matchAll(exported)].filter(([, , signature]) => !handler.test(signature));
   return found.map(([, name]) => `${path}: ${name}`);
 }

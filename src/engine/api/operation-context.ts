@@ -1,6 +1,6 @@
 /**
- * The state of the operation that one executor is running. Handlers see only a part of it (command-context.ts), and only
- * the engine assigns its fields. Each executor reuses its instance for every operation.
+ * The state of the operation that one executor is running. Handlers see only a part of it (command-context.ts), and
+ * only the engine assigns its fields. Each executor reuses its instance for every operation.
  *
  *   enter ─► one operation or several, of the same client ─► exit
  *
@@ -103,6 +103,7 @@ export interface ChangeListeners {
   touched(ctx: OperationContext): void;
 }
 
+/** Implements CommandContext, and the life cycle of an operation. */
 export class OperationContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
@@ -373,7 +374,10 @@ export class OperationContext implements RecordingOperation {
 
   // ---- an operation and its commands
 
-  /** Starts an operation. The caller must have filled `commandShards`, `hashes` and `shardOfArg`, and must hold the latches. */
+  /**
+   * Starts an operation. The caller must have filled `commandShards`, `hashes` and `shardOfArg`, and must hold the
+   * latches.
+   */
   begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
     this.args = args;
     this.reply = reply;

@@ -1,4 +1,6 @@
-/** Where the commands of an operation come from. The origin determines their clock, and whether they can be rejected. */
+/**
+ * Where the commands of an operation come from. The origin determines their clock, and whether they can be rejected.
+ */
 export interface Origin {
   /** True if the commands are persisted records. They run on a dedicated executor without sinks or clients. */
   readonly replaysRecords: boolean;

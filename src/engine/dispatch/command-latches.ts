@@ -114,8 +114,8 @@ export class CommandLatches {
   }
 
   /**
-   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquireSpinning`, it does not spin and
-   * does not count another wait. Returns false, holding no latch, if a latch is busy.
+   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquireSpinning`, it does not
+   * spin and does not count another wait. Returns false, holding no latch, if a latch is busy.
    */
   private shareIfFree(wanted: ReadonlyShardList): boolean {
     if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);

@@ -83,8 +83,8 @@ export class CommandStrategies {
   }
 
   /**
-   * Returns the strategy for the next attempt, or the error reply if the command cannot be routed. `session` is null for
-   * a forwarded command.
+   * Returns the strategy for the next attempt, or the error reply if the command cannot be routed. `session` is null
+   * for a forwarded command.
    */
   choose(session: Session | null, command: Command, args: Args, db: number): Strategy | string {
     if (session?.hasMode === true && usesKeys(command)) return MODE;
@@ -99,8 +99,8 @@ export class CommandStrategies {
   }
 
   /**
-   * Runs one attempt with the result of `choose`, which must not be SESSION. `progress` is null for the first attempt of
-   * a client's command, which then starts no steps and returns GATE instead.
+   * Runs one attempt with the result of `choose`, which must not be SESSION. `progress` is null for the first attempt
+   * of a client's command, which then starts no steps and returns GATE instead.
    */
   run(
     strategy: Strategy,

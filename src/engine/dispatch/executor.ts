@@ -1,6 +1,6 @@
 /**
- * Runs the handler of a data command under its latches, and publishes the records. The other steps have their own files:
- * command-latches.ts, shard-time.ts, memory/write-reservation.ts and memory/large-writes.ts.
+ * Runs the handler of a data command under its latches, and publishes the records. The other steps have their own
+ * files: command-latches.ts, shard-time.ts, memory/write-reservation.ts and memory/large-writes.ts.
  *
  *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
  *                                                      reserve memory, run the handler, signal keys, stage effects

@@ -107,8 +107,8 @@ export class PipelineBatchRunner {
   }
 
   /**
-   * Acquires the collected latches. `args` is the first command; see `CommandLatches.acquire` for `writes` and `gateBits`.
-   * Returns false, with no latch held, if the commands may have to wait or the state has changed.
+   * Acquires the collected latches. `args` is the first command; see `CommandLatches.acquire` for `writes` and
+   * `gateBits`. Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
   begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
     const { executor, ctx, wanted } = this;

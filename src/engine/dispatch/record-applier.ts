@@ -28,8 +28,8 @@ export class RecordApplier {
   private readonly origin: Origin;
 
   /**
-   * If `origin.replaysRecords`, `executor` is dedicated to records from now on. Otherwise it applies records only between
-   * `beginTurn` and `endTurn`.
+   * If `origin.replaysRecords`, `executor` is dedicated to records from now on. Otherwise it applies records only
+   * between `beginTurn` and `endTurn`.
    */
   constructor(executor: Executor, origin: Origin) {
     this.executor = executor;
@@ -78,8 +78,8 @@ export class RecordApplier {
   }
 
   /**
-   * Begins one operation for the records of a log entry, under latches that the caller holds. The records run at time 0,
-   * and `usedMs` becomes the access time of their keys.
+   * Begins one operation for the records of a log entry, under latches that the caller holds. The records run at time
+   * 0, and `usedMs` becomes the access time of their keys.
    */
   beginHeld(reply: ReplyWriter, usedMs: number): void {
     const { ctx } = this.executor;

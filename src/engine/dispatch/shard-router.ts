@@ -80,8 +80,9 @@ export class ShardRouter {
   }
 
   /**
-   * Writes the command's shards to `ctx.commandShards`. Returns the shard if there is only one, SEVERAL_SHARDS, or a code for
-   * `routeError`. A command with invalid arguments is routed to shard 0, where its handler replies with the error.
+   * Writes the command's shards to `ctx.commandShards`. Returns the shard if there is only one, SEVERAL_SHARDS, or a
+   * code for `routeError`. A command with invalid arguments is routed to shard 0, where its handler replies with the
+   * error.
    */
   route(command: CommandInfo, args: Args, db: number): number {
     if (!command.oneKey) return this.routeMany(command, args, db);

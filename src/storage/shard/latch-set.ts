@@ -10,6 +10,7 @@
  * The methods named `assert…` check invariant 1 of ARCHITECTURE.md. They read every latch, so callers run them only if
  * ASSERTS_LATCHES is set, as it is in the tests.
  */
+import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { type ReadonlyShardList, ShardList } from './shard-list.ts';
@@ -31,7 +32,7 @@ export class LatchSet {
   constructor(latches: readonly Latch[]) {
     this.latches = latches;
     this.shards = this.list = new ShardList(latches.length);
-    this.flags = new Uint8Array(latches.length);
+    this.flags = newArray(Uint8Array, latches.length);
   }
 
   has(shard: number): boolean {

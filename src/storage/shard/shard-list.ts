@@ -8,6 +8,7 @@ export interface ReadonlyShardList extends Iterable<number> {
   has(shard: number): boolean;
 }
 
+/** A list with room for all shards. It allocates nothing after its construction, except for iteration. */
 export class ShardList implements ReadonlyShardList {
   readonly ids: Int32Array;
   count = 0;

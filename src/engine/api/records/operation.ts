@@ -1,6 +1,6 @@
 /**
- * The view of the running operation that OperationContext's components use. OperationContext implements it and documents
- * the members. It is valid only while the latches of the shards in `commandShards` are held.
+ * The view of the running operation that OperationContext's components use. OperationContext implements it and
+ * documents the members. It is valid only while the latches of the shards in `commandShards` are held.
  */
 
 import type { Args } from '../../../resp/args.ts';

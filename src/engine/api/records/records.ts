@@ -176,7 +176,9 @@ export class Records {
   }
 }
 
-/** An operation in which the server itself can change keys, for expiry and histories. OperationContext implements it. */
+/**
+ * An operation in which the server itself can change keys, for expiry and histories. OperationContext implements it.
+ */
 export interface RecordingOperation extends Operation {
   readonly records: Records;
   signalExpired(): void;

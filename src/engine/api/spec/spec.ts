@@ -182,7 +182,7 @@ export interface CommandFacts {
   };
   /**
    * The index of the argument that contains a DUMP payload for the command's only key. A large payload is decoded in
-   * steps before the command runs (CommandContext.build).
+   * steps before the command runs (Prepared.build).
    */
   payloadArg?: number;
   /**

@@ -13,6 +13,7 @@ import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-wri
 // V8 compiles a module-local constant to an immediate operand, but not an imported value.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 
+/** Acquires the latches for the writes of one executor that have large values. */
 export class LargeWrites {
   private readonly ctx: OperationContext;
   private readonly latching: CommandLatches;
@@ -33,8 +34,9 @@ export class LargeWrites {
   }
 
   /**
-   * Like `CommandLatches.acquire`, for a command with large values: allocates private blocks under the latches, copies the values
-   * without latches, and reacquires the latches. If memory runs out, the command replies with an error later.
+   * Like `CommandLatches.acquire`, for a command with large values: allocates private blocks under the latches, copies
+   * the values without latches, and reacquires the latches. If memory runs out, the command replies with an error
+   * later.
    */
   acquire(command: Command, args: Args, db: number, gateBits: number, attempt: Attempt): ExecutionResult {
     const result = this.latching.acquire(this.ctx.commandShards, true, gateBits, attempt);

@@ -37,8 +37,8 @@ export class WriteReservation {
   }
 
   /**
-   * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also leave
-   * EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
+   * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also
+   * leave EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
    * error reply. `isBuilt` is true if the command's value was built in steps.
    */
   reserve(command: Command, args: Args, isBuilt: boolean): string | null {

@@ -98,7 +98,7 @@ export class RecordedScripts implements ScriptHost {
     const command = this.session.server.commands.lookup(args);
     const name = command === null ? '' : command.fullName;
     const start = reply.pos;
-    this.executor.ctx.nowMs = hasRelativeTtl(name, args) ? this.nowMs() : 0;
+    this.executor.time.replayAt(hasRelativeTtl(name, args) ? this.nowMs() : 0);
     if (!this.scripts.call(args, reply)) return false;
     if (SORTED.has(name) && !reply.isTruncated) sortBulkStrings(reply, start);
     return true;

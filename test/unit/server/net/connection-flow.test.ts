@@ -94,7 +94,7 @@ class World {
     for (const limit of this.limits.output) Object.assign(limit, { hardBytes: Infinity, softBytes: Infinity });
     const reply = new ReplyWriter();
     const batch = new BatchEffects(1);
-    const executor = { ctx: {}, commands: COMMANDS, batch } as unknown as Executor;
+    const executor = { ctx: { takeLongWork: () => false }, commands: COMMANDS, batch } as unknown as Executor;
     const outbox = new Outbox({
       reply,
       batch,
