@@ -2,7 +2,9 @@
  * The leader's multi-step operations: membership changes, leadership transfer and splits. One task runs at a time. A
  * task is a generator that yields the condition for its next step.
  */
+
 import Denque from 'denque';
+import { CallRefusedError } from '../call-refusals.ts';
 import type { Leadership } from '../core/leadership.ts';
 import { hasMajority, isVoter, memberOf, votersOf, withMember, withoutMember } from '../core/members.ts';
 import { type Members, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
@@ -89,7 +91,7 @@ export class LeaderTasks {
 
   private enqueue(begin: (leadership: Leadership) => Steps, done: Done): void {
     const { leadership } = this.region.core;
-    if (!leadership) return done(new Error('this node is not the leader'));
+    if (!leadership) return done(new CallRefusedError('not-leader'));
     const condition = () => this.leads(leadership);
     this.queue.push({ leadership, steps: begin(leadership), done, condition, waitsSinceMs: 0 });
     this.region.wake();

@@ -1,5 +1,7 @@
 /** Handles requests from operators and other nodes: membership changes and leadership transfers. */
+
 import { pause } from '../../../env/pauses.ts';
+import { CallRefusedError, REFUSALS } from '../call-refusals.ts';
 import { memberOf } from '../core/members.ts';
 import { type Member, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
 import type { MemberPeer } from '../founding.ts';
@@ -20,7 +22,6 @@ const TIMEOUT = 10;
  * seconds (peer-search.ts).
  */
 const APPLICANT_MS = 5000;
-export const NO_LEADER = 'the group has no leader';
 
 /** Resolves when the task that `begin` starts has ended, and rejects with its error. */
 export function finished(begin: (done: Done) => void): Promise<void> {
@@ -76,7 +77,7 @@ export class GroupRequests {
 
   private invite(): string {
     const { leader } = this;
-    if (leader === undefined) return `-CLUSTERDOWN ${NO_LEADER}\r\n`;
+    if (leader === undefined) return `-CLUSTERDOWN ${REFUSALS['no-leader']}\r\n`;
     const isAlone = this.first.status.members.nodes.length === 1 && leader.id === this.thread.id;
     const mayLackAddress = isAlone && this.thread.settings.text('cluster-announce-ip') === '';
     const json = JSON.stringify({
@@ -144,14 +145,14 @@ export class GroupRequests {
   }
 
   /**
-   * Executes a call on the leader of region 0. Rejects with NO_LEADER if the call was not sent, or with the reason why
-   * it failed.
+   * Executes a call on the leader of region 0. Rejects with the code `no-leader` if the call was not sent, or with the
+   * reason why it failed.
    */
   async askLeader(call: LeaderCall): Promise<void> {
     const { network, id } = this.thread;
     const isUsable = (leader?: Member) =>
       leader !== undefined && (leader.id === id || network.links.isLinked(leader.id));
-    if (!(await this.until(() => isUsable(this.leader)))) throw new Error(NO_LEADER);
+    if (!(await this.until(() => isUsable(this.leader)))) throw new CallRefusedError('no-leader');
     const leader = this.leader!;
     if (leader.id === id) await this.executeCall(call);
     else await callLeader(network.port, network.links.member(leader.id) ?? leader, call);

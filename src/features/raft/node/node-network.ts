@@ -124,7 +124,7 @@ export class NodeNetwork {
     if (purpose === 'link') return this.links.add(from, frames);
     (purpose === 'snapshot' ? this.receiveSnapshot(frames) : this.answerCall(frames)).then(
       (answer) => frames.sendJson(answer ?? {}),
-      ({ message }: Error) => frames.refuse(message),
+      (error: Error) => frames.refuse(error),
     );
   }
 

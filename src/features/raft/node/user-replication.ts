@@ -2,21 +2,17 @@
  * Replicates the group's ACL users, on the Raft thread: sends new user lists to the leader, and committed lists to the
  * acceptor (../users/README.md).
  */
+
 import { pause } from '../../../env/pauses.ts';
+import { CallRefusedError } from '../call-refusals.ts';
 import type { GroupUsers, Members } from '../core/raft-types.ts';
 import { allUnderstand } from '../group-version.ts';
 import { VERSION_WITH_USERS } from '../users/user-lines.ts';
-import { finished, NO_LEADER } from './group-requests.ts';
+import { finished } from './group-requests.ts';
 import { callLeader } from './leader-calls.ts';
 import type { RaftThread } from './raft-thread.ts';
 import { AGAIN } from './raft-thread-messages.ts';
 
-/**
- * These two error messages from the leader mean that nothing was written. They are compared as strings, so they are
- * part of the protocol.
- */
-const OUT_OF_DATE = 'the users have changed meanwhile';
-const NOT_LEADER = 'this node is not the leader';
 /** A node counts as behind when its data is older than this many election timeouts. */
 const LATE_ELECTIONS = 2;
 
@@ -84,10 +80,11 @@ export class UserReplication {
       await requests.askLeader({ kind: 'set-users', users });
     } catch (error) {
       const { message } = error as Error;
-      if (message === NO_LEADER) return `-CLUSTERDOWN ${NO_LEADER}\r\n`;
-      if (message === NOT_LEADER) await pause(timing.heartbeatMs);
-      else if (message === OUT_OF_DATE) await requests.until(() => this.revision >= users.revision, 1);
-      else return `-UNKNOWN The users may have been changed: ${message.replace(/[^ -~]/g, ' ')}\r\n`;
+      if (!(error instanceof CallRefusedError))
+        return `-UNKNOWN The users may have been changed: ${message.replace(/[^ -~]/g, ' ')}\r\n`;
+      if (error.code === 'no-leader') return `-CLUSTERDOWN ${message}\r\n`;
+      if (error.code === 'not-leader') await pause(timing.heartbeatMs);
+      else await requests.until(() => this.revision >= users.revision, 1);
       return AGAIN;
     }
     await this.untilInForce(users.revision);
@@ -101,7 +98,7 @@ export class UserReplication {
       return fits ? { ...members, users } : members;
     };
     await finished((done) => this.thread.regions.all[0].amendMembers(change, done));
-    if (!fits) throw new Error(OUT_OF_DATE);
+    if (!fits) throw new CallRefusedError('users-changed');
     this.follow();
   }
 

@@ -8,6 +8,7 @@
 import type { Socket } from 'node:net';
 import Denque from 'denque';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
+import { CallRefusedError, receivedError, type SentError } from '../call-refusals.ts';
 import { BadMessageError } from '../message-codec.ts';
 
 /** The frame types. A `long` frame announces the length of a message that follows in fragments of the type `piece`. */
@@ -98,8 +99,8 @@ export class FrameSocket {
 
   /** Returns the value of the next JSON frame. Rejects like `next`, and also if the other side has called `refuse`. */
   async nextJson<T>(): Promise<T> {
-    const value = JSON.parse((await this.next(FRAME.json)).toString()) as T & { problem?: string };
-    if (value.problem !== undefined) throw new Error(value.problem);
+    const value = JSON.parse((await this.next(FRAME.json)).toString()) as T & Partial<SentError>;
+    if (value.problem !== undefined) throw receivedError(value as SentError);
     return value;
   }
 
@@ -110,9 +111,9 @@ export class FrameSocket {
   }
 
   /** Sends an error, after which the peer closes the connection. Closing it here could discard the error message. */
-  refuse(errorText: string): void {
-    // The name of the field is part of the protocol.
-    this.sendJson({ problem: errorText });
+  refuse(error: Error): void {
+    const code = error instanceof CallRefusedError ? error.code : undefined;
+    this.sendJson({ problem: error.message, code } satisfies SentError);
     this.follow(() => {});
   }
 
