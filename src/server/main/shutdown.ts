@@ -273,7 +273,9 @@ export class Shutdown {
   /** Syncs the journals and exits. All workers must have stopped. */
   private async finish(): Promise<never> {
     this.deps.checkDirectory();
-    const clean = await this.stopJournal();
+    const outcome = this.stopJournal(JOURNAL_STOP_MS);
+    while (outcome() === 'pending') await pause(1);
+    const clean = outcome() === 'synced';
     if (clean) this.deps.removeCommitLog();
     if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
     this.deps.log.line(
@@ -289,18 +291,20 @@ export class Shutdown {
   }
 
   /**
-   * Instructs the journal thread to write, sync and seal all files, and waits for it. Returns false on failure or
-   * timeout.
+   * Instructs the journal thread to write, sync and seal all files. Returns a function that the caller polls for the
+   * outcome, because only a clean shutdown can wait asynchronously.
    */
-  private async stopJournal(): Promise<boolean> {
+  private stopJournal(timeoutMs: number): () => 'pending' | 'synced' | 'failed' | 'timed out' {
     const { control } = this;
     const { host, hasJournalThread, supervisor } = this.deps;
-    if (!hasJournalThread()) return control.state === 0;
+    const isRunning = !control.stopped() && hasJournalThread();
     supervisor.expectJournalEnd();
-    control.stop();
-    const endMs = host.clock.uptimeMs() + JOURNAL_STOP_MS;
-    while (!control.stopped() && host.clock.uptimeMs() < endMs) await pause(1);
-    return control.stopped() && control.state === 0;
+    if (isRunning) control.stop();
+    const endMs = host.clock.uptimeMs() + timeoutMs;
+    return () => {
+      if (isRunning && !control.stopped()) return host.clock.uptimeMs() < endMs ? 'pending' : 'timed out';
+      return control.state === 0 ? 'synced' : 'failed';
+    };
   }
 
   /**
@@ -308,15 +312,11 @@ export class Shutdown {
    * exiting. Returns false if another thread may still write to the data set.
    */
   stopAtExit(): boolean {
-    const { control } = this;
-    const { host, access, hasJournalThread } = this.deps;
-    if (this.isLoading || dataSetLockHolder(access.process) !== 0) return false;
+    if (this.isLoading || dataSetLockHolder(this.deps.access.process) !== 0) return false;
     this.deps.stopListening();
-    if (control.stopped() || !hasJournalThread()) return true;
-    control.stop();
-    const endMs = host.clock.uptimeMs() + JOURNAL_STOP_AT_EXIT_MS;
-    while (!control.stopped() && host.clock.uptimeMs() < endMs) control.nap();
-    return control.stopped();
+    const outcome = this.stopJournal(JOURNAL_STOP_AT_EXIT_MS);
+    while (outcome() === 'pending') this.control.nap();
+    return outcome() !== 'timed out';
   }
 
   /**
