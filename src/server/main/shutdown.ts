@@ -15,7 +15,7 @@
  *              detected.
  */
 
-import { rmSync } from 'node:fs';
+import { rmSync, writeSync } from 'node:fs';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
@@ -38,6 +38,7 @@ import { isDaemon } from './daemon.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
+const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const JOURNAL_STOP_MS = 60_000;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
 const JOURNAL_STOP_AT_EXIT_MS = 2000;
@@ -278,16 +279,13 @@ export class Shutdown {
     const clean = outcome() === 'synced';
     if (clean) this.deps.removeCommitLog();
     if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
-    this.deps.log.line(
-      'warning',
-      clean ? 'Skein is now ready to exit, bye bye...' : 'The AOF could not be written completely before exiting',
-    );
+    this.deps.log.line('warning', clean ? 'Skein is now ready to exit, bye bye...' : INCOMPLETE);
     this.removeFiles();
     // Release the directory locks only after a clean stop. Otherwise threads may still write, so the locks must last
     // until the process exits.
     if (clean) claimsOf(this.deps.host).releaseAll();
     if (clean || this.forced) this.deps.host.exit(0, '');
-    this.deps.host.exit(1, 'The AOF could not be written completely before exiting');
+    this.deps.host.exit(1, INCOMPLETE);
   }
 
   /**
@@ -316,7 +314,21 @@ export class Shutdown {
     this.deps.stopListening();
     const outcome = this.stopJournal(JOURNAL_STOP_AT_EXIT_MS);
     while (outcome() === 'pending') this.control.nap();
-    return outcome() !== 'timed out';
+    const last = outcome();
+    if (last !== 'synced') this.reportAtExit(last === 'failed' ? this.control.diskErrorText() : 'the fsync timed out');
+    return last !== 'timed out';
+  }
+
+  /**
+   * Reports an incomplete AOF directly to the file descriptor of standard error. The host program's event loop does not
+   * run again, so it would receive no rejection, no warning, and no log line or output of another thread.
+   */
+  private reportAtExit(cause: string): void {
+    try {
+      writeSync(2, `Skein: ${INCOMPLETE} (${this.deps.settings.path('dir')}): ${cause}\n`);
+    } catch {
+      // Standard error is closed or full, and no other channel remains.
+    }
   }
 
   /**
