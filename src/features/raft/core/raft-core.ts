@@ -3,6 +3,8 @@
  * `Leadership` implements the leader's side. The driver passes in events, persists `vote` and the log, calls `flush`,
  * and sends the outbox, but only after `vote` is on stable storage.
  */
+import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
+import { coreAssertions } from './core-assertions.ts';
 import { Freshness } from './freshness.ts';
 import { Leadership } from './leadership.ts';
 import { hasMajority, isVoter, votersOf } from './members.ts';
@@ -68,6 +70,7 @@ export class RaftCore {
    */
   failedIndex = 0;
   private readonly options: CoreOptions;
+  private readonly assertInvariants: (vote: Vote) => void;
   private readonly granted = new Set<NodeId>();
   private electionAtMs = 0;
   /** The node ignores vote requests, and does not campaign, before this time. */
@@ -89,6 +92,7 @@ export class RaftCore {
     this.options = options;
     this.log = log;
     this.vote = vote.term >= log.lastTerm ? vote : { term: log.lastTerm, votedFor: NOBODY };
+    this.assertInvariants = coreAssertions(log, this.vote);
     this.freshness = new Freshness(nowMs, options.random());
     this.promiseMs = options.timing.electionMs;
     // Ignore vote requests after a restart, because a leader's lease may depend on a response sent before the restart.
@@ -206,6 +210,7 @@ export class RaftCore {
 
   /** Appends all pending messages to the outbox. One response covers all events since the last call. */
   flush(nowMs: number): void {
+    if (ASSERTS_LATCHES) this.assertInvariants(this.vote);
     if (this.leadership) this.leadership.flush(nowMs);
     else if (this.owesAnswer && this.leader !== NOBODY) {
       const matching = Math.max(this.verified, this.log.committed);
