@@ -30,6 +30,7 @@ import {
   resetChain,
 } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { createChangeTables } from './change-table.ts';
 
 const GLOBAL_BYTES = 4096;
@@ -369,8 +370,30 @@ export class JournalWords implements ChainWords {
     return this.f64[this.firstPart] !== NO_PART || this.f64[this.firstPart + 1] !== NO_PART;
   }
 
+  /** Advances the written, durable or synced position. Only one thread at a time may advance each of them. */
   storePosition(index: number, position: number): void {
+    if (ASSERTS_LATCHES) this.assertAdvance(index, position);
     Atomics.store(this.i64, index, BigInt(position));
+  }
+
+  /**
+   * Asserts Invariant 1. Other threads can only raise the limit, so a race causes no false alarm. The synced position
+   * is also limited by the written position, because `storeDurable` stores it before the durable position.
+   */
+  private assertAdvance(index: number, position: number): void {
+    const from = this.loadPosition(index);
+    const limit = index === this.written ? this.loadHead() : this.loadPosition(this.written);
+    if (position >= from && position <= limit) return;
+    const name = index === this.written ? 'written' : index === this.durable ? 'durable' : 'synced';
+    throw new Error(
+      `Journal invariant violated: the ${name} position of shard ${this.shard} is ${position}, not in [${from}, ${limit}]`,
+    );
+  }
+
+  /** Works like `storeDurable` for a journal that is opened or skips records, where Invariant 1 does not hold yet. */
+  resetDurable(position: number): void {
+    Atomics.store(this.i64, this.synced, BigInt(position));
+    Atomics.store(this.i64, this.durable, BigInt(position));
   }
 
   storeWritten(position: number): void {
@@ -468,9 +491,8 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   i32[words.policy] = start.policy;
   f64[words.firstPart] = f64[words.firstPart + 1] = NO_PART;
   f64[words.jointEnd] = 0;
-  words.storePosition(words.synced, start.position);
-  words.storePosition(words.durable, start.position);
-  words.storePosition(words.written, start.position);
+  words.resetDurable(start.position);
+  Atomics.store(words.i64, words.written, BigInt(start.position));
   Atomics.store(i32, words.writtenLow, start.position | 0);
   Atomics.store(i32, words.headLow, start.position | 0);
 }

@@ -20,6 +20,7 @@
 
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import { errnoText, type Files } from '../../env/files.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { JournalDrain } from './journal-drain.ts';
@@ -67,6 +68,8 @@ export class Journal extends RecordLog {
   private generation = -1;
   /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
+  /** The head after which this thread stages its records. It is maintained only for `assertSoleAppender`. */
+  private stagedAfter = 0;
 
   /**
    * `files` is the file system that drain() writes to. Threads that serve or delay clients pass `waits`, so that their
@@ -116,6 +119,7 @@ export class Journal extends RecordLog {
     }
     this.beginRecords(this.hasDurabilityProvider ? 0 : i32[words.db]);
     this.nowMs = nowMs;
+    if (ASSERTS_LATCHES) this.stagedAfter = head;
   }
 
   /**
@@ -141,12 +145,20 @@ export class Journal extends RecordLog {
     if (this.hasDurabilityProvider && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
+    if (ASSERTS_LATCHES) this.assertSoleAppender(head);
     if (head === f64[words.head]) return;
     f64[words.head] = head;
     i32[words.db] = this.db;
     Atomics.store(i32, words.headLow, head | 0);
     fenceAfterWrite();
     if (f64[words.unsyncedSince] === 0) f64[words.unsyncedSince] = this.nowMs;
+  }
+
+  /** Asserts that no other thread has published since `begin`, which the latch prevents, and that the head advances. */
+  private assertSoleAppender(head: number): void {
+    if (this.latchedHead() !== this.stagedAfter || head < this.stagedAfter)
+      throw new Error(`Journal invariant violated: records of shard ${this.shard} were appended without its latch`);
+    this.stagedAfter = head;
   }
 
   /**
@@ -157,7 +169,7 @@ export class Journal extends RecordLog {
   skipRecords(): void {
     this.begin(this.nowMs);
     this.select(0);
-    this.words.storeDurable(this.end());
+    this.words.resetDurable(this.end());
     this.publish();
     this.words.storeWritten(this.end());
   }

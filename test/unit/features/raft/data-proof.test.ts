@@ -23,7 +23,7 @@ test('a snapshot needs both the commit of its writes and the answer of a majorit
   expect(first()).toBe(false);
   const second = beginProof(memory, region);
   write();
-  new JournalWords(memory, 1).storeDurable(head);
+  new JournalWords(memory, 1).resetDurable(head);
   expect([first(), second()]).toEqual([true, false]);
   region.store({ ...NO_STATUS, indexReadsConfirmed: 2 });
   expect(second()).toBe(true);

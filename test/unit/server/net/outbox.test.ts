@@ -179,7 +179,7 @@ test('a sync on this thread is deferred for a few turns while more outputs arriv
   const syncs: number[] = [];
   world.syncHere = () => {
     syncs.push(world.turns);
-    words.storePosition(words.durable, world.journals[0].head());
+    words.resetDurable(world.journals[0].head());
   };
   const batches: string[] = [];
   for (let turn = 0; turn < 6; turn++) {
@@ -403,7 +403,7 @@ describe('readers under `always`', () => {
   function setUp() {
     const world = new World(1, POLICY.always);
     const words = new JournalWords(world.memory, 0);
-    const sync = (to: number): void => words.storePosition(words.durable, to);
+    const sync = (to: number): void => words.resetDurable(to);
     const answer = async (sink: Sink, shown: number): Promise<void> => {
       const start = world.reply.pos;
       world.reply.simple('x');

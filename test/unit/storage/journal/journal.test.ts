@@ -8,6 +8,7 @@ import {
   createJournalMemory,
   JOURNAL_STATE,
   type JournalMemory,
+  JournalWords,
   openJournal,
   POLICY,
 } from '../../../../src/storage/journal/journal-memory.ts';
@@ -262,5 +263,38 @@ describe('Journal', () => {
       }),
       { numRuns: 200 },
     );
+  });
+});
+
+describe('an assertion fails', () => {
+  const stage = (journal: Journal): void => {
+    journal.begin(1);
+    journal.command(0, 1);
+    journal.argText('FLUSHDB');
+  };
+
+  test('if a position decreases or overtakes the next one', () => {
+    const { memory, journals } = world(1, 100);
+    const words = new JournalWords(memory, 0);
+    stage(journals[0]);
+    journals[0].publish();
+    const head = journals[0].head();
+    expect(() => words.storeWritten(head + 1)).toThrow(
+      `written position of shard 0 is ${head + 1}, not in [100, ${head}]`,
+    );
+    expect(() => words.storePosition(words.durable, head)).toThrow(`durable position of shard 0 is ${head}, not in`);
+    words.storeWritten(head);
+    words.storeDurable(head);
+    expect(() => words.storeWritten(100)).toThrow('written position of shard 0 is 100, not in');
+    expect(() => words.storeDurable(100)).toThrow('synced position of shard 0 is 100, not in');
+  });
+
+  test('if two threads append to one journal at the same time', () => {
+    const { memory, files, journals } = world(1);
+    const [other] = attach(memory, files);
+    stage(journals[0]);
+    stage(other);
+    other.publish();
+    expect(() => journals[0].publish()).toThrow('records of shard 0 were appended without its latch');
   });
 });
