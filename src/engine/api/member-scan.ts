@@ -16,7 +16,7 @@ import { typedRead } from './typed-entry.ts';
  */
 const BUCKETS_PER_MEMBER = 10;
 
-/** Access to the members of one type. A position identifies a member until the command ends. */
+/** Access to the members of `ctx.entry`, for one type. A position identifies a member until the command ends. */
 export interface MemberWalk {
   readonly type: number;
   /** The option that omits the values or scores from the reply (NOVALUES, NOSCORES), if the command supports one. */
@@ -24,11 +24,11 @@ export interface MemberWalk {
   /** Opens the value of `ctx.entry`. Returns true if it is compact. */
   open(ctx: CommandContext): boolean;
   /** Writes all members that match. Returns the number of elements written. */
-  replyAll(pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
+  replyAll(ctx: CommandContext, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
   /** Visits the members in the bucket of the cursor. Returns the next cursor, 0 at the end. */
-  scan(cursor: number, visit: (position: number) => void): number;
+  scan(ctx: CommandContext, cursor: number, visit: (position: number) => void): number;
   /** Writes one member, if it matches. Returns the number of elements written. */
-  replyAt(position: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
+  replyAt(ctx: CommandContext, position: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
 }
 
 const request = new ScanRequest(2);
@@ -48,20 +48,20 @@ export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, r
   if (error !== null) return reply.error(error);
   positions.length = 0;
   const isWhole = isThere && walk.open(ctx);
-  const next = isWhole || !isThere ? 0 : collectSome(walk);
+  const next = isWhole || !isThere ? 0 : collectSome(walk, ctx);
   reply.array(2);
   reply.bulkText(String(next));
   const mark = reply.mark();
   const { pattern, namesOnly } = request;
-  let replies = isWhole ? walk.replyAll(pattern, reply, namesOnly) : 0;
-  for (const position of positions) replies += walk.replyAt(position, pattern, reply, namesOnly);
+  let replies = isWhole ? walk.replyAll(ctx, pattern, reply, namesOnly) : 0;
+  for (const position of positions) replies += walk.replyAt(ctx, position, pattern, reply, namesOnly);
   reply.arrayBefore(mark, replies);
 }
 
-function collectSome(walk: MemberWalk): number {
+function collectSome(walk: MemberWalk, ctx: CommandContext): number {
   let cursor = request.cursor % 2 ** 32;
   let buckets = request.count * BUCKETS_PER_MEMBER;
-  do cursor = walk.scan(cursor, collect);
+  do cursor = walk.scan(ctx, cursor, collect);
   while (cursor !== 0 && --buckets > 0 && positions.length < request.count);
   return cursor;
 }
