@@ -33,9 +33,6 @@ const elements = new ScoreCollector();
 /** The weights for BY with ALPHA, indexed like the elements. A score of 0 means that the element has no weight. */
 const weights = new ScoreCollector();
 const results = new ScoreCollector();
-/** The result is elements.order[from … to - 1]. */
-let from = 0;
-let to = 0;
 
 /** Runs SORT, or SORT_RO if `mayStore` is false. Not reentrant, because it uses module-level buffers. */
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
@@ -57,16 +54,18 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   }
   elements.clear();
   if (h !== 0) load(ks, h, type, isUnsorted && request.isDescending && type !== TYPE_SET);
-  limit(elements.count);
+  // The LIMIT option selects elements.order[from … to - 1].
+  const from = Math.min(Math.max(request.start, 0), elements.count);
+  const to = request.count < 0 ? elements.count : Math.min(from + request.count, elements.count);
   if (isUnsorted) elements.inGivenOrder(to);
-  const error = isUnsorted ? null : sortOrder(ctx, args, byArg, isAlpha);
+  const error = isUnsorted ? null : sortOrder(ctx, args, byArg, isAlpha, to);
   if (error !== null) return reply.error(error);
   for (let i = 0; i < request.gets.length; i++) {
     if (gets.length === i) gets.push(new SortPattern());
     gets[i].parse(args, request.gets[i]);
   }
-  if (request.store === 0) replyResult(ctx, reply);
-  else storeResult(ctx, args, reply);
+  if (request.store === 0) replyResult(ctx, from, to, reply);
+  else storeResult(ctx, args, from, to, reply);
   if (gets.length > KEPT_GETS) gets.length = KEPT_GETS;
 }
 
@@ -94,12 +93,6 @@ function load(ks: Keyspace, h: number, type: number, isBackwards: boolean): void
   }
 }
 
-/** Sets `from` and `to` by applying the LIMIT option to `count` elements. */
-function limit(count: number): void {
-  from = Math.min(Math.max(request.start, 0), count);
-  to = request.count < 0 ? count : Math.min(from + request.count, count);
-}
-
 /**
  * Returns the maximum number of bytes of BY weights that SORT may copy. A list can repeat an element, and each
  * occurrence gets its own copy of the weight. Without duplicates the copies cannot exceed the size of the data set, so
@@ -110,8 +103,8 @@ function maxWeightBytes(ctx: CommandContext): number {
   return ctx.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), MAX_REPEATED_WEIGHT_BYTES);
 }
 
-/** Looks up or parses the weights and sorts `elements`. Returns an error message, or null on success. */
-function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean): string | null {
+/** Looks up or parses the weights and sorts `elements` up to rank `to`. Returns an error message or null. */
+function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean, to: number): string | null {
   weights.clear();
   const maxBytes = isAlpha && byArg !== 0 ? maxWeightBytes(ctx) : 0;
   if (byArg !== 0) by.parse(args, byArg);
@@ -157,7 +150,7 @@ function compareWeights(a: number, b: number): number {
   return scores[a] !== scores[b] ? scores[a] - scores[b] : weights.compareMembers(a, b);
 }
 
-function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
+function replyResult(ctx: CommandContext, from: number, to: number, reply: ReplyWriter): void {
   const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
   reply.array((to - from) * Math.max(each, 1));
@@ -174,7 +167,7 @@ function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
 }
 
 /** Collects the result in `results`. A value that a GET pattern does not find becomes an empty string. */
-function collectResult(ctx: CommandContext): void {
+function collectResult(ctx: CommandContext, from: number, to: number): void {
   const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
   results.clear();
@@ -196,8 +189,8 @@ function collectResult(ctx: CommandContext): void {
  * Stores the result as a list. The list is journaled instead of the command, because SORT can read keys of other
  * shards.
  */
-function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  collectResult(ctx);
+function storeResult(ctx: CommandContext, args: Args, from: number, to: number, reply: ReplyWriter): void {
+  collectResult(ctx, from, to);
   const { count, memberBytes, bytes, starts, lengths } = results;
   const arg = request.store;
   const old = ctx.findWrite(arg);

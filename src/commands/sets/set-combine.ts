@@ -40,7 +40,6 @@ const cursor = reused(new SetCursor());
 const pool: SetInput[] = reused([]);
 /** The inputs of the running command, in the order of its arguments. */
 const inputs: SetInput[] = reused([]);
-let found = 0;
 
 /**
  * Looks up the keys in arguments `first` to `last` and clears the result. Returns false after a WRONGTYPE reply. If
@@ -49,7 +48,6 @@ let found = 0;
  */
 function openInputs(ctx: CommandContext, first: number, last: number, reply: ReplyWriter): boolean {
   collector.clear();
-  found = 0;
   inputs.length = 0;
   const seen = last - first > FEW_KEYS ? new Set<number>() : null;
   for (let arg = first; arg <= last; arg++) {
@@ -106,41 +104,42 @@ function holdsMember(input: SetInput): boolean {
 }
 
 function keep(sink: number, reply: ReplyWriter): void {
-  found++;
   if (sink === SINK.nowhere) return;
   if (sink === SINK.reply) return replyMember(cursor, reply);
   cursor.load();
   collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
 }
 
-/** Finds the members that are in all inputs, at most `limit` (0 means all). */
-function intersect(sink: number, limit: number, reply: ReplyWriter): void {
+/** Finds the members that are in all inputs, at most `limit` (0 means all). Returns their number. */
+function intersect(sink: number, limit: number, reply: ReplyWriter): number {
   inputs.sort(bySize);
-  filterFirst(true, sink, limit, reply);
+  return filterFirst(true, sink, limit, reply);
 }
 
 function bySize(a: SetInput, b: SetInput): number {
   return a.count - b.count;
 }
 
-/** Finds the members of the first input that are in no other, at most `limit` (0 means all). */
-function subtract(sink: number, limit: number, reply: ReplyWriter): void {
-  filterFirst(false, sink, limit, reply);
+/** Finds the members of the first input that are in no other, at most `limit` (0 means all). Returns their number. */
+function subtract(sink: number, limit: number, reply: ReplyWriter): number {
+  return filterFirst(false, sink, limit, reply);
 }
 
 /**
  * Emits to `sink` the members of the first input that are in all other inputs (if `isInOthers`) or in none of them
- * (otherwise). Stops after `limit` members; 0 means no limit.
+ * (otherwise). Stops after `limit` members; 0 means no limit. Returns the number of members emitted.
  */
-function filterFirst(isInOthers: boolean, sink: number, limit: number, reply: ReplyWriter): void {
+function filterFirst(isInOthers: boolean, sink: number, limit: number, reply: ReplyWriter): number {
+  let found = 0;
   indexInputs(limit === 0 ? inputs[0].count : Math.min(limit, inputs[0].count));
   for (let more = openCursor(inputs[0]); more; more = cursor.skip(1)) {
     let other = 1;
     while (other < inputs.length && holdsMember(inputs[other]) === isInOthers) other++;
     if (other < inputs.length) continue;
     keep(sink, reply);
-    if (found === limit) return;
+    if (++found === limit) break;
   }
+  return found;
 }
 
 /** Collects the members of all inputs without duplicates, at most `limit` (0 means all). */
@@ -149,7 +148,7 @@ function unite(limit: number): void {
     for (let more = openCursor(input); more; more = cursor.next()) {
       if (collector.find(input.sets!.hasher, cursor.mBuf, cursor.mStart, cursor.mEnd) >= 0) continue;
       collector.addMissing(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
-      if (++found === limit) return;
+      if (collector.count === limit) return;
     }
   }
 }
@@ -172,15 +171,13 @@ function estimateUnion(): number {
 export function sinter(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!openInputs(ctx, 1, args.count - 1, reply)) return;
   const mark = reply.mark();
-  intersect(SINK.reply, 0, reply);
-  reply.setBefore(mark, found);
+  reply.setBefore(mark, intersect(SINK.reply, 0, reply));
 }
 
 export function sdiff(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!openInputs(ctx, 1, args.count - 1, reply)) return;
   const mark = reply.mark();
-  subtract(SINK.reply, 0, reply);
-  reply.setBefore(mark, found);
+  reply.setBefore(mark, subtract(SINK.reply, 0, reply));
 }
 
 export function sunion(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -188,64 +185,51 @@ export function sunion(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const filled = inputs.filter((input) => input.count > 0);
   if (filled.length === 1) return replyMembers(filled[0].sets!, filled[0].root, filled[0].encoding, reply);
   unite(0);
-  const { bytes, starts, lengths } = collector;
-  reply.set(found);
-  for (let i = 0; i < found; i++) reply.bulk(bytes, starts[i], starts[i] + lengths[i]);
+  const { bytes, starts, lengths, count } = collector;
+  reply.set(count);
+  for (let i = 0; i < count; i++) reply.bulk(bytes, starts[i], starts[i] + lengths[i]);
 }
 
-/** Options of the running SINTERCARD, SUNIONCARD or SDIFFCARD. */
-let limit = 0;
-let isApproximate = false;
-
-/**
- * Parses the arguments of SINTERCARD, SUNIONCARD or SDIFFCARD and looks up the keys. Returns false after an error
- * reply.
- */
-function parseCardinalityCommand(ctx: CommandContext, args: Args, mayEstimate: boolean, reply: ReplyWriter): boolean {
+/** Runs SINTERCARD, SDIFFCARD or SUNIONCARD. `combine` finds the members, and is null for the union. */
+function replyCardinality(ctx: CommandContext, args: Args, combine: typeof intersect | null, reply: ReplyWriter): void {
   const keys = atLeastArgument(args, 1, 1, reply, 'ERR numkeys should be greater than 0');
-  if (Number.isNaN(keys)) return false;
-  if (keys > args.count - 2) return replyError(reply, "ERR Number of keys can't be greater than number of args");
-  limit = 0;
-  isApproximate = false;
+  if (Number.isNaN(keys)) return;
+  if (keys > args.count - 2) return reply.error("ERR Number of keys can't be greater than number of args");
+  let limit = 0;
+  let isApproximate = false;
   for (let i = 2 + keys; i < args.count; i++) {
-    if (mayEstimate && args.equalsIgnoreCase(i, 'approx')) {
+    if (combine === null && args.equalsIgnoreCase(i, 'approx')) {
       isApproximate = true;
       continue;
     }
-    if (i + 1 >= args.count || !args.equalsIgnoreCase(i, 'limit')) return replyError(reply, ERR.SYNTAX);
+    if (i + 1 >= args.count || !args.equalsIgnoreCase(i, 'limit')) return reply.error(ERR.SYNTAX);
     limit = atLeastArgument(args, ++i, 0, reply, "ERR LIMIT can't be negative");
-    if (Number.isNaN(limit)) return false;
+    if (Number.isNaN(limit)) return;
   }
-  return openInputs(ctx, 2, 1 + keys, reply);
+  if (!openInputs(ctx, 2, 1 + keys, reply)) return;
+  if (combine !== null) return reply.integer(combine(SINK.nowhere, limit, reply));
+  const count = isApproximate ? estimateUnion() : countUnion(limit);
+  reply.integer(limit === 0 ? count : Math.min(count, limit));
 }
 
-function replyError(reply: ReplyWriter, error: string): false {
-  reply.error(error);
-  return false;
+/** Returns the cardinality of the union. It may stop counting at `limit`, unless that is 0. */
+function countUnion(limit: number): number {
+  const filled = inputs.filter((input) => input.count > 0);
+  if (filled.length === 1) return filled[0].count;
+  unite(limit);
+  return collector.count;
 }
 
 export function sintercard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseCardinalityCommand(ctx, args, false, reply)) return;
-  intersect(SINK.nowhere, limit, reply);
-  reply.integer(found);
+  replyCardinality(ctx, args, intersect, reply);
 }
 
 export function sdiffcard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseCardinalityCommand(ctx, args, false, reply)) return;
-  subtract(SINK.nowhere, limit, reply);
-  reply.integer(found);
+  replyCardinality(ctx, args, subtract, reply);
 }
 
 export function sunioncard(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseCardinalityCommand(ctx, args, true, reply)) return;
-  if (isApproximate) {
-    const estimate = estimateUnion();
-    return reply.integer(limit === 0 ? estimate : Math.min(estimate, limit));
-  }
-  const filled = inputs.filter((input) => input.count > 0);
-  if (filled.length === 1) return reply.integer(limit === 0 ? filled[0].count : Math.min(filled[0].count, limit));
-  unite(limit);
-  reply.integer(found);
+  replyCardinality(ctx, args, null, reply);
 }
 
 export function sinterstore(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
