@@ -6,12 +6,11 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { ID_FORM, StreamId, ZERO_ID } from '../../storage/types/streams/stream-id.ts';
 import { recount } from '../../storage/types/streams/stream-lag.ts';
 import { endArgument, idArgument, quoted, replyEntry, replyId } from './stream-arguments.ts';
-import { effectAcknowledged, effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
+import { effectAcknowledged, effectClaim, effectGroup } from './stream-effects.ts';
 import { GroupAccess, nameLengthError } from './stream-group-lookup.ts';
 
 const KEY = 1;
@@ -28,63 +27,75 @@ const id = new StreamId();
 const lastId = new StreamId();
 const present = new StreamId();
 
-// ---- options of the running command
-let minIdleMs = 0;
-let deliveredMs = -1;
-let times = -1;
-let force = false;
-let justId = false;
-let count = 0;
+/** The options of the running XCLAIM or XAUTOCLAIM. */
+class ClaimOptions {
+  minIdleMs = 0;
+  deliveredMs = -1;
+  times = -1;
+  force = false;
+  justId = false;
+  count = 0;
 
-/** Parses the options of XCLAIM from argument `at` on. Returns false after an error reply. */
-function parseClaim(ctx: CommandContext, args: Args, at: number, reply: ReplyWriter): boolean {
-  deliveredMs = times = -1;
-  force = justId = false;
-  lastId.setZero();
-  for (; at < args.count; at++) {
-    const more = at + 1 < args.count;
-    if (args.equalsIgnoreCase(at, 'force')) {
-      force = true;
-    } else if (args.equalsIgnoreCase(at, 'justid')) {
-      justId = true;
-    } else if (more && args.equalsIgnoreCase(at, 'idle')) {
-      deliveredMs = ctx.nowMs - longArgument(args, ++at, reply, 'ERR Invalid IDLE option argument for XCLAIM');
-      if (Number.isNaN(deliveredMs)) return false;
-    } else if (more && args.equalsIgnoreCase(at, 'time')) {
-      deliveredMs = longArgument(args, ++at, reply, 'ERR Invalid TIME option argument for XCLAIM');
-      if (Number.isNaN(deliveredMs)) return false;
-    } else if (more && args.equalsIgnoreCase(at, 'retrycount')) {
-      times = longArgument(args, ++at, reply, 'ERR Invalid RETRYCOUNT option argument for XCLAIM');
-      if (Number.isNaN(times)) return false;
-    } else if (more && args.equalsIgnoreCase(at, 'lastid')) {
-      if (!idArgument(args, ++at, lastId, reply)) return false;
-    } else {
-      reply.error(`ERR Unrecognized XCLAIM option '${quoted(args, at)}'`);
-      return false;
+  parseMinIdle(args: Args, command: string, reply: ReplyWriter): boolean {
+    this.minIdleMs = Math.max(longArgument(args, 4, reply, `ERR Invalid min-idle-time argument for ${command}`), 0);
+    return !Number.isNaN(this.minIdleMs);
+  }
+
+  /** Parses the options of XCLAIM from argument `at` on. Returns false after an error reply. */
+  parseClaim(ctx: CommandContext, args: Args, at: number, reply: ReplyWriter): boolean {
+    this.deliveredMs = this.times = -1;
+    this.force = this.justId = false;
+    lastId.setZero();
+    for (; at < args.count; at++) {
+      const more = at + 1 < args.count;
+      if (args.equalsIgnoreCase(at, 'force')) {
+        this.force = true;
+      } else if (args.equalsIgnoreCase(at, 'justid')) {
+        this.justId = true;
+      } else if (more && args.equalsIgnoreCase(at, 'idle')) {
+        this.deliveredMs = ctx.nowMs - longArgument(args, ++at, reply, 'ERR Invalid IDLE option argument for XCLAIM');
+        if (Number.isNaN(this.deliveredMs)) return false;
+      } else if (more && args.equalsIgnoreCase(at, 'time')) {
+        this.deliveredMs = longArgument(args, ++at, reply, 'ERR Invalid TIME option argument for XCLAIM');
+        if (Number.isNaN(this.deliveredMs)) return false;
+      } else if (more && args.equalsIgnoreCase(at, 'retrycount')) {
+        this.times = longArgument(args, ++at, reply, 'ERR Invalid RETRYCOUNT option argument for XCLAIM');
+        if (Number.isNaN(this.times)) return false;
+      } else if (more && args.equalsIgnoreCase(at, 'lastid')) {
+        if (!idArgument(args, ++at, lastId, reply)) return false;
+      } else {
+        reply.error(`ERR Unrecognized XCLAIM option '${quoted(args, at)}'`);
+        return false;
+      }
     }
+    return true;
   }
-  return true;
+
+  /** Parses the options of XAUTOCLAIM. Returns false after an error reply. */
+  parseAutoClaim(args: Args, reply: ReplyWriter): boolean {
+    if (!this.parseMinIdle(args, 'XAUTOCLAIM', reply) || !endArgument(args, 5, id, true, reply)) return false;
+    this.count = DEFAULT_COUNT;
+    this.justId = this.force = false;
+    this.times = -1;
+    for (let at = 6; at < args.count; at++) {
+      if (at + 1 < args.count && args.equalsIgnoreCase(at, 'count')) {
+        this.count = longArgument(args, ++at, reply, 'ERR COUNT must be > 0');
+        if (Number.isNaN(this.count)) return false;
+        if (this.count >= 1 && this.count < MAX_COUNT) continue;
+        reply.error('ERR COUNT must be > 0');
+        return false;
+      }
+      if (!args.equalsIgnoreCase(at, 'justid')) {
+        reply.error(ERR.SYNTAX);
+        return false;
+      }
+      this.justId = true;
+    }
+    return true;
+  }
 }
 
-function parseMinIdle(args: Args, command: string, reply: ReplyWriter): boolean {
-  minIdleMs = Math.max(longArgument(args, 4, reply, `ERR Invalid min-idle-time argument for ${command}`), 0);
-  return !Number.isNaN(minIdleMs);
-}
-
-/** Finds or creates the claiming consumer, and updates its seen time. */
-function claimant(ctx: CommandContext, args: Args): number {
-  const { groups } = access.streams;
-  const found = access.consumer(args, CONSUMER);
-  if (found !== 0) {
-    groups.setSeenMs(found, ctx.usedMs);
-    return found;
-  }
-  const { buf, starts, ends } = args;
-  const made = groups.createConsumer(access.group, buf, starts[CONSUMER], ends[CONSUMER], ctx.usedMs);
-  ctx.signalModified(KEY, STREAM_EVENT['xgroup-createconsumer']);
-  effectConsumer(ctx, args, KEY, GROUP, CONSUMER);
-  return made;
-}
+const options = new ClaimOptions();
 
 /** Reserves memory for a new consumer and `entries` claimed entries. Returns false after an error reply. */
 function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: ReplyWriter): boolean {
@@ -116,15 +127,15 @@ function removeDeletedFromPending(ctx: CommandContext, args: Args, entry: number
 /** Writes the entry at the cursor, or with JUSTID only its id. */
 function replyClaimed(reply: ReplyWriter): void {
   const cursor = access.streams.cursor;
-  if (justId) replyId(reply, cursor.id);
+  if (options.justId) replyId(reply, cursor.id);
   else replyEntry(reply, cursor);
 }
 
 export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!access.require(ctx, args, KEY, GROUP, true, reply) || !parseMinIdle(args, 'XCLAIM', reply)) return;
+  if (!access.require(ctx, args, KEY, GROUP, true, reply) || !options.parseMinIdle(args, 'XCLAIM', reply)) return;
   let end = FIRST_ID;
   while (end < args.count && id.parse(args.buf, args.starts[end], args.ends[end], false) === ID_FORM.whole) end++;
-  if (!parseClaim(ctx, args, end, reply) || !hasCapacity(ctx, args, end - FIRST_ID, reply)) return;
+  if (!options.parseClaim(ctx, args, end, reply) || !hasCapacity(ctx, args, end - FIRST_ID, reply)) return;
   const { groups } = access.streams;
   groups.loadLastId(access.group, present);
   let isAhead = lastId.compare(present) > 0;
@@ -133,9 +144,9 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     recount(access.streams, access.root, access.group, lastId);
   }
   // Clamp an invalid or future delivery time to now. A delivery time in a record is kept as it is.
-  const isReplay = ctx.isRecord && deliveredMs >= 0;
-  if (!isReplay && (deliveredMs < 0 || deliveredMs > ctx.nowMs)) deliveredMs = ctx.nowMs;
-  const consumer = claimant(ctx, args);
+  const isReplay = ctx.isRecord && options.deliveredMs >= 0;
+  if (!isReplay && (options.deliveredMs < 0 || options.deliveredMs > ctx.nowMs)) options.deliveredMs = ctx.nowMs;
+  const consumer = access.openConsumer(ctx, args, KEY, GROUP);
   const mark = reply.mark();
   let claimed = 0;
   for (let i = FIRST_ID; i < end; i++) {
@@ -160,6 +171,7 @@ function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   const { streams, group, root } = access;
   const { groups } = streams;
   const { pending } = groups;
+  const { minIdleMs, times, force } = options;
   let entry = pending.find(groups.pendingOf(group), id);
   if (!streams.find(root, id)) {
     if (entry !== 0) removeDeletedFromPending(ctx, args, entry, id);
@@ -168,51 +180,28 @@ function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   if (entry === 0 && !force) return false;
   if (entry !== 0 && minIdleMs > 0 && !pending.entries.isIdle(entry, ctx.nowMs, minIdleMs)) return false;
   const before = entry === 0 ? 1 : pending.entries.times(entry);
-  const after = times >= 0 ? times : justId ? before : before + 1;
-  entry = groups.deliver(group, entry, consumer, id, deliveredMs, after);
+  const after = times >= 0 ? times : options.justId ? before : before + 1;
+  entry = groups.deliver(group, entry, consumer, id, options.deliveredMs, after);
   groups.setActiveMs(consumer, ctx.usedMs);
   effectClaim(ctx, args, KEY, GROUP, streams, group, entry);
   ctx.countChanges();
   return true;
 }
 
-/** Parses the options of XAUTOCLAIM. Returns false after an error reply. */
-function parseAutoClaim(args: Args, reply: ReplyWriter): boolean {
-  if (!parseMinIdle(args, 'XAUTOCLAIM', reply) || !endArgument(args, 5, id, true, reply)) return false;
-  count = DEFAULT_COUNT;
-  justId = force = false;
-  times = -1;
-  for (let at = 6; at < args.count; at++) {
-    if (at + 1 < args.count && args.equalsIgnoreCase(at, 'count')) {
-      count = longArgument(args, ++at, reply, 'ERR COUNT must be > 0');
-      if (Number.isNaN(count)) return false;
-      if (count >= 1 && count < MAX_COUNT) continue;
-      reply.error('ERR COUNT must be > 0');
-      return false;
-    }
-    if (!args.equalsIgnoreCase(at, 'justid')) {
-      reply.error(ERR.SYNTAX);
-      return false;
-    }
-    justId = true;
-  }
-  return true;
-}
-
 export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseAutoClaim(args, reply) || !access.require(ctx, args, KEY, GROUP, true, reply)) return;
+  if (!options.parseAutoClaim(args, reply) || !access.require(ctx, args, KEY, GROUP, true, reply)) return;
   const { groups } = access.streams;
   const { pending } = groups;
   const tree = groups.pendingOf(access.group);
-  if (!hasCapacity(ctx, args, Math.min(count, pending.tree.count(tree)), reply)) return;
-  const consumer = claimant(ctx, args);
-  deliveredMs = ctx.nowMs;
+  if (!hasCapacity(ctx, args, Math.min(options.count, pending.tree.count(tree)), reply)) return;
+  const consumer = access.openConsumer(ctx, args, KEY, GROUP);
+  options.deliveredMs = ctx.nowMs;
   const deleted: StreamId[] = [];
-  let attempts = count * ATTEMPTS_PER_ENTRY;
+  let attempts = options.count * ATTEMPTS_PER_ENTRY;
   let claimed = 0;
   const mark = reply.mark();
   let isMore = pending.seek(tree, id);
-  while (isMore && attempts-- > 0 && claimed + deleted.length < count) {
+  while (isMore && attempts-- > 0 && claimed + deleted.length < options.count) {
     pending.entries.loadId(pending.tree.entry(), id);
     if (!access.streams.find(access.root, id)) {
       removeDeletedFromPending(ctx, args, pending.tree.entry(), id);

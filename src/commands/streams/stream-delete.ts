@@ -26,48 +26,52 @@ const access = reused(new GroupAccess());
 const groupReferences = reused(new GroupReferences());
 const id = new StreamId();
 
-// ---- arguments of the running command
-let references = 0;
-let firstId = 0;
-let ids = 0;
-let outcomes = new Int8Array(64);
+/** The arguments of the running XDELEX or XACKDEL, and the outcome for each of its IDs. */
+class DeleteRequest {
+  references = 0;
+  firstId = 0;
+  ids = 0;
+  outcomes = new Int8Array(64);
 
-/** Parses `[KEEPREF | DELREF | ACKED] IDS numids id …` from argument `at` on. Returns false after an error reply. */
-function parse(args: Args, at: number, reply: ReplyWriter): boolean {
-  references = firstId = 0;
-  for (; at < args.count; at++) {
-    const choice = references === 0 ? referencesArgument(args, at) : REFERENCES.none;
-    if (choice !== REFERENCES.none) {
-      references = choice;
-    } else if (at + 1 < args.count && args.equalsIgnoreCase(at, 'ids')) {
-      ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
-      if (!(ids > 0)) return replyError(reply, 'ERR Number of IDs must be a positive integer');
-      firstId = at + 2;
-      if (ids > args.count - firstId)
-        return replyError(reply, 'ERR The `numids` parameter must match the number of arguments');
-      at += 1 + ids;
-    } else {
-      return replyError(reply, ERR.SYNTAX);
+  /** Parses `[KEEPREF | DELREF | ACKED] IDS numids id …` from argument `at` on. Returns false after an error reply. */
+  parse(args: Args, at: number, reply: ReplyWriter): boolean {
+    this.references = this.firstId = 0;
+    for (; at < args.count; at++) {
+      const choice = this.references === 0 ? referencesArgument(args, at) : REFERENCES.none;
+      if (choice !== REFERENCES.none) {
+        this.references = choice;
+      } else if (at + 1 < args.count && args.equalsIgnoreCase(at, 'ids')) {
+        this.ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
+        if (!(this.ids > 0)) return replyError(reply, 'ERR Number of IDs must be a positive integer');
+        this.firstId = at + 2;
+        if (this.ids > args.count - this.firstId)
+          return replyError(reply, 'ERR The `numids` parameter must match the number of arguments');
+        at += 1 + this.ids;
+      } else {
+        return replyError(reply, ERR.SYNTAX);
+      }
     }
+    if (this.references === 0) this.references = REFERENCES.keep;
+    return this.firstId !== 0 || replyError(reply, ERR.SYNTAX);
   }
-  if (references === 0) references = REFERENCES.keep;
-  return firstId !== 0 || replyError(reply, ERR.SYNTAX);
+
+  areIds(args: Args, reply: ReplyWriter): boolean {
+    for (let i = 0; i < this.ids; i++) if (!idArgument(args, this.firstId + i, id, reply)) return false;
+    if (this.outcomes.length < this.ids) this.outcomes = newArray(Int8Array, this.ids * 2);
+    return true;
+  }
 }
+
+const request = new DeleteRequest();
 
 function replyError(reply: ReplyWriter, text: string): false {
   reply.error(text);
   return false;
 }
 
-function areIds(args: Args, reply: ReplyWriter): boolean {
-  for (let i = 0; i < ids; i++) if (!idArgument(args, firstId + i, id, reply)) return false;
-  if (outcomes.length < ids) outcomes = newArray(Int8Array, ids * 2);
-  return true;
-}
-
 function replyMissing(reply: ReplyWriter): void {
-  reply.array(ids);
-  for (let i = 0; i < ids; i++) reply.integer(OUTCOME.missing);
+  reply.array(request.ids);
+  for (let i = 0; i < request.ids; i++) reply.integer(OUTCOME.missing);
 }
 
 /**
@@ -75,6 +79,7 @@ function replyMissing(reply: ReplyWriter): void {
  * group name is included if `group` is true.
  */
 function effectOutcomes(ctx: CommandContext, args: Args, name: string, group: boolean, onlyDeleted: boolean): void {
+  const { firstId, ids, outcomes } = request;
   let count = 0;
   for (let i = 0; i < ids; i++) if (isRecorded(outcomes[i], onlyDeleted)) count++;
   if (count === 0) return;
@@ -93,14 +98,15 @@ function finish(ctx: CommandContext, args: Args, deleted: number, reply: ReplyWr
   groupReferences.recordDropped();
   effectOutcomes(ctx, args, 'XDEL', false, true);
   if (deleted > 0) ctx.signalModified(1, STREAM_EVENT.xdel, deleted);
-  reply.array(ids);
-  for (let i = 0; i < ids; i++) reply.integer(outcomes[i]);
+  reply.array(request.ids);
+  for (let i = 0; i < request.ids; i++) reply.integer(request.outcomes[i]);
 }
 
 export function xdelex(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!typedWrite(ctx, 1, TYPE_STREAM, reply) || !parse(args, 2, reply)) return;
+  if (!typedWrite(ctx, 1, TYPE_STREAM, reply) || !request.parse(args, 2, reply)) return;
   if (ctx.entry === 0) return replyMissing(reply);
-  if (!areIds(args, reply)) return;
+  if (!request.areIds(args, reply)) return;
+  const { references, firstId, ids, outcomes } = request;
   const streams = streamsOf(ctx);
   const root = ctx.ks.structure(ctx.entry);
   groupReferences.open(ctx, args, streams, root, references);
@@ -123,9 +129,10 @@ export function xdelex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 }
 
 export function xackdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!access.open(ctx, args, 1, GROUP, true, reply) || !parse(args, 3, reply)) return;
+  if (!access.open(ctx, args, 1, GROUP, true, reply) || !request.parse(args, 3, reply)) return;
   if (access.group === 0) return replyMissing(reply);
-  if (!areIds(args, reply)) return;
+  if (!request.areIds(args, reply)) return;
+  const { references, firstId, ids, outcomes } = request;
   const { streams, root, group } = access;
   const { groups } = streams;
   groupReferences.open(ctx, args, streams, root, references);

@@ -24,33 +24,27 @@ const NO_KEY =
 const access = reused(new GroupAccess());
 const id = new StreamId();
 
-// ---- options of the running CREATE or SETID
-let makesStream = false;
-let entriesRead = -1n;
-
-/** Parses the options after the id. Returns false after an error reply. */
-function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply: ReplyWriter): boolean {
-  makesStream = false;
-  entriesRead = -1n;
+/** Parses the options after the id. Returns ENTRIESREAD, -1 if it is unknown, or null after an error reply. */
+function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply: ReplyWriter): bigint | null {
+  let entriesRead = -1n;
   for (let i = 5; i < args.count; i++) {
-    if (isCreate && args.equalsIgnoreCase(i, 'mkstream')) {
-      makesStream = true;
-    } else if (i + 1 < args.count && args.equalsIgnoreCase(i, 'entriesread')) {
+    if (isCreate && args.equalsIgnoreCase(i, 'mkstream')) continue;
+    if (i + 1 < args.count && args.equalsIgnoreCase(i, 'entriesread')) {
       const count = exactArgument(args, ++i, reply);
-      if (count === null) return false;
+      if (count === null) return null;
       // Accept any negative count in a record. Redis propagates one after its counter has overflowed, and the group's
       // last ID must still be updated.
       if (count < -1n && !ctx.isRecord) {
         reply.error('ERR value for ENTRIESREAD must be positive or -1');
-        return false;
+        return null;
       }
       entriesRead = count < 0n ? -1n : count;
     } else {
       reply.error(wrongFormError(args, 'XGROUP'));
-      return false;
+      return null;
     }
   }
-  return true;
+  return entriesRead;
 }
 
 /**
@@ -72,14 +66,17 @@ function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: b
  * Returns the ENTRIESREAD option, capped at the number of entries ever added to the stream, because a group cannot have
  * read more.
  */
-function cappedEntriesRead(root: number): bigint {
+function cappedEntriesRead(root: number, entriesRead: bigint): bigint {
   const added = access.streams.exactEntriesAdded(root);
   // A negative entries-added counter has overflowed, and is not used as a cap.
   return added >= 0n && entriesRead > added ? added : entriesRead;
 }
 
 export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseOptions(ctx, args, true, reply)) return;
+  const entriesRead = parseOptions(ctx, args, true, reply);
+  if (entriesRead === null) return;
+  let makesStream = false;
+  for (let i = 5; i < args.count; i++) makesStream ||= args.equalsIgnoreCase(i, 'mkstream');
   if (makesStream ? !access.open(ctx, args, KEY, GROUP, true, reply) : !open(ctx, args, reply, false)) return;
   if (args.count > 8) return reply.error(wrongFormError(args, 'XGROUP'));
   const { streams } = access;
@@ -101,13 +98,15 @@ export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter
     putStream(ctx, args, KEY, root);
   }
   const table = streams.openGroups(root);
-  streams.groups.createGroup(table, args.buf, args.starts[GROUP], args.ends[GROUP], id, cappedEntriesRead(root));
+  const count = cappedEntriesRead(root, entriesRead);
+  streams.groups.createGroup(table, args.buf, args.starts[GROUP], args.ends[GROUP], id, count);
   reply.ok();
   ctx.signalModified(KEY, STREAM_EVENT['xgroup-create']);
 }
 
 export function xgroupSetid(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseOptions(ctx, args, false, reply) || !open(ctx, args, reply, true)) return;
+  const entriesRead = parseOptions(ctx, args, false, reply);
+  if (entriesRead === null || !open(ctx, args, reply, true)) return;
   if (args.count > 7) return reply.error(wrongFormError(args, 'XGROUP'));
   const { streams, group, root } = access;
   if (isCharacterArgument(args, 4, '$')) streams.loadId(root, STREAM_LAST_ID, id);
@@ -117,7 +116,7 @@ export function xgroupSetid(ctx: CommandContext, args: Args, reply: ReplyWriter)
   streams.groups.setLastId(group, id);
   // Do not cap the counter in a record, which must restore it exactly. XSETID, or reading after SETID, can leave it
   // above the number of entries added.
-  const count = ctx.isRecord ? entriesRead : cappedEntriesRead(root);
+  const count = ctx.isRecord ? entriesRead : cappedEntriesRead(root, entriesRead);
   streams.groups.setEntriesRead(group, count);
   if (count !== entriesRead) effectGroup(ctx, args, KEY, GROUP, streams, group);
   reply.ok();

@@ -11,20 +11,18 @@ import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
-import { afterEachServer } from '../../env/module-state.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
-import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
 import { countNext } from '../../storage/types/streams/stream-lag.ts';
-import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
-import { idArgument, isCharacterArgument, quoted, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
-import { effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
-import { nameLengthError } from './stream-group-lookup.ts';
+import { idArgument, isCharacterArgument, quoted, replyEntry, replyId } from './stream-arguments.ts';
+import { effectClaim, effectGroup } from './stream-effects.ts';
+import { GroupAccess, nameLengthError } from './stream-group-lookup.ts';
 import { claimIdle, idleEntries, nextIdleCheckMs } from './stream-idle-claim.ts';
 import { finishStreams, replyStreamName, reserveForIds } from './stream-read.ts';
 import { StreamReadRequest } from './stream-read-request.ts';
@@ -40,13 +38,8 @@ const start = new StreamId();
 const lastId = new StreamId();
 const greatest = new StreamId();
 
-// ---- the key that is being read
-let streams: Streams;
-afterEachServer(() => (streams = undefined!));
-let root = 0;
-let group = 0;
-let consumer = 0;
-let key = 0;
+/** The stream and the group that are being read. */
+const access = reused(new GroupAccess());
 
 export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parse(args, true);
@@ -84,7 +77,7 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   let lookMs = Number.POSITIVE_INFINITY;
   for (let i = 0; i < keys; i++) {
     openGroup(ctx, args, ctx.findWrite(firstKey + i));
-    lookMs = Math.min(lookMs, nextIdleCheckMs(streams, group, ctx.nowMs, claimIdleMs));
+    lookMs = Math.min(lookMs, nextIdleCheckMs(access.streams, access.group, ctx.nowMs, claimIdleMs));
   }
   const waitMs = Math.max(lookMs - ctx.nowMs, 1);
   const isLast = blockMs !== 0 && waitMs >= blockMs;
@@ -107,14 +100,14 @@ export function isGroupReady(ctx: CommandContext, args: Args): boolean {
     if (isShardNotHeld(ctx, i)) continue;
     const h = ctx.findWrite(request.firstKey + i);
     if (h === 0 || ctx.ks.typeOf(h) !== TYPE_STREAM || !openGroup(ctx, args, h) || hasNewEntries()) return true;
-    if (streams.groups.pending.byTimeOf(group) !== 0 && claimableEntries(ctx, 1).length > 0) return true;
+    if (access.streams.groups.pending.byTimeOf(access.group) !== 0 && claimableEntries(ctx, 1).length > 0) return true;
   }
   return false;
 }
 
 /** Looks up key number `i` and its group, and parses its id. Returns false after an error reply. */
 function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter): boolean {
-  key = request.firstKey + i;
+  const key = request.firstKey + i;
   if (!typedWrite(ctx, key, TYPE_STREAM, reply)) return false;
   if (!openGroup(ctx, args, ctx.entry)) {
     reply.error(
@@ -138,37 +131,32 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
   return false;
 }
 
-/**
- * Sets `streams`, `root` and `group` for the entry `h` of `key`. Returns false if the key or the group does not exist.
- */
+/** Points `access` to the group in the stream of entry `h`. Returns false if the key or the group does not exist. */
 function openGroup(ctx: CommandContext, args: Args, h: number): boolean {
-  if (h === 0) return false;
-  streams = streamsOf(ctx);
-  root = ctx.ks.structure(h);
-  const name = request.group;
-  group = streams.groups.findGroup(streams.groupsOf(root), args.buf, args.starts[name], args.ends[name]);
-  return group !== 0;
+  access.openEntry(ctx, args, h, request.group);
+  return access.group !== 0;
 }
 
 function hasNewEntries(): boolean {
-  streams.groups.loadLastId(group, lastId);
-  streams.greatestId(root, greatest);
+  access.streams.groups.loadLastId(access.group, lastId);
+  access.streams.greatestId(access.root, greatest);
   return greatest.compare(lastId) > 0;
 }
 
 /** Returns up to `max` pending entries that have been idle long enough for the CLAIM option, or none without CLAIM. */
 function claimableEntries(ctx: CommandContext, max: number): readonly number[] {
   if (request.claimIdleMs < 0) return NONE;
-  return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, max);
+  return idleEntries(access.streams, access.root, access.group, ctx.nowMs, request.claimIdleMs, max);
 }
 
 /** Returns the max number of bytes that reading key number `i` can allocate. */
 function growthBytes(ctx: CommandContext, args: Args, i: number): number {
+  const { streams, root, group } = access;
   const { groups } = streams;
   const { pending } = groups;
   const name = request.group + 1;
   const creation = StreamGroups.CREATION_BYTES + args.length(name);
-  const known = groups.findConsumer(group, args.buf, args.starts[name], args.ends[name]);
+  const known = access.consumer(args, name);
   const own = known === 0 ? 0 : groups.ownOf(known);
   const byTime = pending.byTimeOf(group);
   const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
@@ -194,10 +182,10 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
   const mark = reply.mark();
   let served = 0;
   for (let i = 0; i < request.keys; i++) {
-    key = request.firstKey + i;
+    const key = request.firstKey + i;
     if (isShardNotHeld(ctx, i)) continue;
     if (!openGroup(ctx, args, ctx.findWrite(key))) continue;
-    openConsumer(ctx, args);
+    const consumer = access.openConsumer(ctx, args, key, request.group);
     const isHistory = !after[i].isMax();
     const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
     const idle = isHistory ? NONE : claimableEntries(ctx, max);
@@ -211,11 +199,11 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
       if (reply.isTruncated) continue;
       start.copy(after[i]);
       start.increment();
-      replyHistory(ctx, args, reply);
+      replyHistory(ctx, args, key, consumer, reply);
     } else {
       const mark = reply.mark();
-      claimIdle(ctx, args, key, request.group, streams, root, group, consumer, idle, reply);
-      const fresh = isNew ? replyNewEntries(ctx, args, max - idle.length, reply) : 0;
+      claimIdle(ctx, args, key, request.group, access.streams, access.root, access.group, consumer, idle, reply);
+      const fresh = isNew ? replyNewEntries(ctx, args, key, consumer, max - idle.length, reply) : 0;
       reply.arrayBefore(mark, idle.length + fresh);
     }
   }
@@ -223,22 +211,16 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
   return served > 0;
 }
 
-/** Finds or creates the consumer, and updates its seen time. */
-function openConsumer(ctx: CommandContext, args: Args): void {
-  const name = request.group + 1;
-  const { groups } = streams;
-  consumer = groups.findConsumer(group, args.buf, args.starts[name], args.ends[name]);
-  if (consumer === 0) {
-    consumer = groups.createConsumer(group, args.buf, args.starts[name], args.ends[name], ctx.usedMs);
-    ctx.signalModified(key, STREAM_EVENT['xgroup-createconsumer']);
-    effectConsumer(ctx, args, key, request.group, name);
-  } else {
-    groups.setSeenMs(consumer, ctx.usedMs);
-  }
-}
-
 /** Delivers up to `max` entries after `lastId`, which are new to the group. Returns how many. */
-function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: ReplyWriter): number {
+function replyNewEntries(
+  ctx: CommandContext,
+  args: Args,
+  key: number,
+  consumer: number,
+  max: number,
+  reply: ReplyWriter,
+): number {
+  const { streams, root, group } = access;
   const { groups, cursor } = streams;
   const claims = request.claimIdleMs >= 0;
   let entries = 0;
@@ -254,7 +236,7 @@ function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: Re
       reply.integer(0);
       reply.integer(0);
     }
-    if (!request.noAck) deliver(ctx, args, cursor.id);
+    if (!request.noAck) deliver(ctx, args, key, consumer, cursor.id);
     entries++;
   }
   effectGroup(ctx, args, key, request.group, streams, group);
@@ -263,7 +245,8 @@ function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: Re
 }
 
 /** Adds the entry to the consumer's pending entries list and journals the delivery. */
-function deliver(ctx: CommandContext, args: Args, id: StreamId): void {
+function deliver(ctx: CommandContext, args: Args, key: number, consumer: number, id: StreamId): void {
+  const { streams, group } = access;
   const { groups } = streams;
   // The entry is already pending if XGROUP SETID has moved the group back.
   const present = groups.pending.find(groups.pendingOf(group), id);
@@ -276,7 +259,8 @@ function deliver(ctx: CommandContext, args: Args, id: StreamId): void {
  * Redelivers the consumer's pending entries starting at `start`. An entry that was deleted from the stream is returned
  * with null in place of its fields.
  */
-function replyHistory(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+function replyHistory(ctx: CommandContext, args: Args, key: number, consumer: number, reply: ReplyWriter): void {
+  const { streams, root, group } = access;
   const { groups } = streams;
   const { pending } = groups;
   const mark = reply.mark();

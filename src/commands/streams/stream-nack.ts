@@ -22,48 +22,8 @@ const RESERVED_BYTES = 512 * 1024;
 const access = reused(new GroupAccess());
 const id = new StreamId();
 
-// ---- arguments of the running command
-let firstId = 0;
-let ids = 0;
-/** The delivery count from RETRYCOUNT, or -1 if the option is absent and the mode determines the count. */
-let times = -1;
-let force = false;
-
-/** Parses the arguments after the mode. Returns false after an error reply. */
-function parse(args: Args, reply: ReplyWriter): boolean {
-  firstId = 0;
-  times = -1;
-  force = false;
-  for (let at = MODE + 1; at < args.count; at++) {
-    const more = at + 1 < args.count;
-    if (more && args.equalsIgnoreCase(at, 'ids')) {
-      ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
-      if (!(ids > 0 && ids < 2 ** 31)) return replyError(reply, 'ERR numids must be a positive integer');
-      firstId = at + 2;
-      if (ids > args.count - firstId) return replyError(reply, "ERR number of IDs doesn't match numids");
-      at += 1 + ids;
-    } else if (more && args.equalsIgnoreCase(at, 'retrycount')) {
-      times = longArgument(args, ++at, reply);
-      if (Number.isNaN(times)) return false;
-      if (times < 0) return replyError(reply, 'ERR Invalid RETRYCOUNT value, must be >= 0');
-    } else if (args.equalsIgnoreCase(at, 'force')) {
-      force = true;
-    } else {
-      return replyError(reply, `ERR Unrecognized XNACK option '${quoted(args, at)}'`);
-    }
-  }
-  if (firstId === 0) return replyError(reply, 'ERR syntax error, expected IDS keyword');
-  for (let i = 0; i < ids; i++) if (!idArgument(args, firstId + i, id, reply)) return false;
-  return true;
-}
-
-function replyError(reply: ReplyWriter, text: string): false {
-  reply.error(text);
-  return false;
-}
-
-/** Returns the new delivery count of an entry whose current count is `before`. */
-function newDeliveryCount(args: Args, before: number): number {
+/** Returns the new delivery count of an entry whose current count is `before`. `times` is RETRYCOUNT, or -1. */
+function newDeliveryCount(args: Args, times: number, before: number): number {
   if (times >= 0) return times;
   // FATAL marks the entry itself as unprocessable: set the maximum count, so that no consumer retries it.
   if (args.equalsIgnoreCase(MODE, 'fatal')) return MAX_DELIVERY_COUNT;
@@ -76,7 +36,30 @@ export function xnack(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (!access.require(ctx, args, KEY, GROUP, true, reply)) return;
   const isMode = ['silent', 'fail', 'fatal'].some((mode) => args.equalsIgnoreCase(MODE, mode));
   if (!isMode) return reply.error('ERR mode must be SILENT, FAIL, or FATAL');
-  if (!parse(args, reply)) return;
+  let firstId = 0;
+  let ids = 0;
+  let times = -1;
+  let force = false;
+  for (let at = MODE + 1; at < args.count; at++) {
+    const more = at + 1 < args.count;
+    if (more && args.equalsIgnoreCase(at, 'ids')) {
+      ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
+      if (!(ids > 0 && ids < 2 ** 31)) return reply.error('ERR numids must be a positive integer');
+      firstId = at + 2;
+      if (ids > args.count - firstId) return reply.error("ERR number of IDs doesn't match numids");
+      at += 1 + ids;
+    } else if (more && args.equalsIgnoreCase(at, 'retrycount')) {
+      times = longArgument(args, ++at, reply);
+      if (Number.isNaN(times)) return;
+      if (times < 0) return reply.error('ERR Invalid RETRYCOUNT value, must be >= 0');
+    } else if (args.equalsIgnoreCase(at, 'force')) {
+      force = true;
+    } else {
+      return reply.error(`ERR Unrecognized XNACK option '${quoted(args, at)}'`);
+    }
+  }
+  if (firstId === 0) return reply.error('ERR syntax error, expected IDS keyword');
+  for (let i = 0; i < ids; i++) if (!idArgument(args, firstId + i, id, reply)) return;
   const { streams, root, group } = access;
   const { groups } = streams;
   const { pending } = groups;
@@ -87,8 +70,8 @@ export function xnack(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   for (let i = 0; i < ids; i++) {
     id.parse(args.buf, args.starts[firstId + i], args.ends[firstId + i], false);
     const entry = pending.find(groups.pendingOf(group), id);
-    if (entry !== 0) groups.nack(group, entry, newDeliveryCount(args, pending.entries.times(entry)));
-    else if (force && streams.find(root, id)) pending.addNacked(group, id, newDeliveryCount(args, 0));
+    if (entry !== 0) groups.nack(group, entry, newDeliveryCount(args, times, pending.entries.times(entry)));
+    else if (force && streams.find(root, id)) pending.addNacked(group, id, newDeliveryCount(args, times, 0));
     else continue;
     nacked++;
   }

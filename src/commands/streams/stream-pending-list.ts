@@ -18,38 +18,26 @@ const access = reused(new GroupAccess());
 const from = new StreamId();
 const to = new StreamId();
 
-// ---- arguments of the running XPENDING
-let minIdleMs = 0;
-let count = 0;
-/** The argument index of the consumer's name, or 0 for all consumers. */
-let consumerName = 0;
-
-function parseRange(args: Args, reply: ReplyWriter): boolean {
-  minIdleMs = consumerName = 0;
-  let at = 3;
-  if (args.equalsIgnoreCase(3, 'idle')) {
-    minIdleMs = longArgument(args, 4, reply);
-    if (Number.isNaN(minIdleMs)) return false;
-    if (args.count < 8) {
-      reply.error(ERR.SYNTAX);
-      return false;
-    }
-    at = 5;
-  }
-  count = Math.max(longArgument(args, at + 2, reply), 0);
-  if (Number.isNaN(count)) return false;
-  if (!endArgument(args, at, from, true, reply) || !endArgument(args, at + 1, to, false, reply)) return false;
-  if (at + 3 < args.count) consumerName = at + 3;
-  return true;
-}
-
 export function xpending(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const isSummary = args.count === 3;
-  if (!isSummary && (args.count < 6 || args.count > 9)) return reply.error(ERR.SYNTAX);
-  if (!isSummary && !parseRange(args, reply)) return;
+  if (args.count === 3) {
+    if (access.require(ctx, args, KEY, GROUP, false, reply)) replySummary(reply);
+    return;
+  }
+  if (args.count < 6 || args.count > 9) return reply.error(ERR.SYNTAX);
+  const hasIdle = args.equalsIgnoreCase(3, 'idle');
+  const minIdleMs = hasIdle ? longArgument(args, 4, reply) : 0;
+  if (Number.isNaN(minIdleMs)) return;
+  if (hasIdle && args.count < 8) return reply.error(ERR.SYNTAX);
+  const at = hasIdle ? 5 : 3;
+  const count = Math.max(longArgument(args, at + 2, reply), 0);
+  if (Number.isNaN(count)) return;
+  if (!endArgument(args, at, from, true, reply) || !endArgument(args, at + 1, to, false, reply)) return;
   if (!access.require(ctx, args, KEY, GROUP, false, reply)) return;
-  if (isSummary) replySummary(reply);
-  else replyRange(ctx, args, reply);
+  const { groups } = access.streams;
+  if (at + 3 >= args.count) return replyRange(ctx, groups.pendingOf(access.group), minIdleMs, count, reply);
+  const consumer = access.consumer(args, at + 3);
+  if (consumer === 0) reply.emptyArray();
+  else replyRange(ctx, groups.ownOf(consumer), minIdleMs, count, reply);
 }
 
 /**
@@ -98,15 +86,10 @@ export function replyConsumer(reply: ReplyWriter, groups: StreamGroups, entry: n
   reply.bulk(groups.nBuf, groups.nStart, groups.nEnd);
 }
 
-function replyRange(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+/** Replies with up to `count` entries between `from` and `to` of `tree`, the PEL of a group or of a consumer. */
+function replyRange(ctx: CommandContext, tree: number, minIdleMs: number, count: number, reply: ReplyWriter): void {
   const { groups } = access.streams;
   const { pending } = groups;
-  let tree = groups.pendingOf(access.group);
-  if (consumerName !== 0) {
-    const consumer = access.consumer(args, consumerName);
-    if (consumer === 0) return reply.emptyArray();
-    tree = groups.ownOf(consumer);
-  }
   const mark = reply.mark();
   let entries = 0;
   let isMore = count > 0 && pending.seek(tree, from);
