@@ -8,7 +8,7 @@ import { convertInSegments } from './segmented-conversion.ts';
 import { captureOf, capturesOf } from './string-captures.ts';
 import { format } from './string-format.ts';
 import { patternOf } from './string-pattern-parser.ts';
-import { matchStart, search } from './string-patterns.ts';
+import { search } from './string-patterns.ts';
 import { gsub } from './string-replace.ts';
 
 /** The maximum number of stack slots that a C function may use in Lua. */
@@ -126,7 +126,7 @@ function find(text: LuaValue, patternText: LuaValue, from: LuaValue, isPlain: Lu
   const pattern = patternOf(searched);
   const end = search(pattern, subject, start);
   if (end < 0) return undefined;
-  const first = matchStart + 1;
+  const first = pattern.matchStart + 1;
   return pattern.captures.length === 0 ? [first, end] : [first, end, ...capturesOf(pattern, subject, first, end)];
 }
 
@@ -153,8 +153,8 @@ function match(text: LuaValue, patternText: LuaValue, from: LuaValue): LuaResult
   const end = search(pattern, subject, startOf(from, 'match', given, subject.length));
   if (end < 0) return undefined;
   return pattern.captures.length < 2
-    ? captureOf(pattern, subject, 0, matchStart, end)
-    : capturesOf(pattern, subject, matchStart, end);
+    ? captureOf(pattern, subject, 0, pattern.matchStart, end)
+    : capturesOf(pattern, subject, pattern.matchStart, end);
 }
 
 function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
@@ -167,10 +167,10 @@ function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   return () => {
     const end = from > subject.length ? -1 : search(pattern, subject, from);
     if (end < 0) return NO_RESULTS;
-    from = end > matchStart ? end : end + 1;
+    from = end > pattern.matchStart ? end : end + 1;
     return pattern.captures.length < 2
-      ? captureOf(pattern, subject, 0, matchStart, end)
-      : capturesOf(pattern, subject, matchStart, end);
+      ? captureOf(pattern, subject, 0, pattern.matchStart, end)
+      : capturesOf(pattern, subject, pattern.matchStart, end);
   };
 }
 

@@ -72,4 +72,6 @@ export interface Pattern {
   firstSet: ByteSet | null;
   /** The kind of each capture. */
   captures: number[];
+  /** The start offset of the most recent match, written by the matcher. */
+  matchStart: number;
 }

@@ -60,7 +60,7 @@ class PatternParser {
       allocate(NODE_BYTES);
     }
     markFinal(first);
-    return { first, isAnchored, firstSet: firstSetOf(first), captures: this.captures };
+    return { first, isAnchored, firstSet: firstSetOf(first), captures: this.captures, matchStart: 0 };
   }
 
   private item(): PatternNode {

@@ -35,10 +35,7 @@ const STEPS_PER_COUNT = 1000;
 /** Native code visits this many bytes in one step. */
 const BYTES_PER_STEP = 32;
 
-/** The start offset of the most recent match that `search` has found. */
-export let matchStart = 0;
-
-/** Looks for the first match that begins at `from` or later. Returns its end, or -1. */
+/** Looks for the first match that begins at `from` or later. Sets `matchStart` and returns the end, or -1. */
 export function search(pattern: Pattern, subject: string, from: number): number {
   const { first, isAnchored, firstSet } = pattern;
   const last = isAnchored ? from : subject.length;
@@ -49,7 +46,7 @@ export function search(pattern: Pattern, subject: string, from: number): number 
     }
     const end = matchAt(first, subject, start);
     if (end >= 0) {
-      matchStart = start;
+      pattern.matchStart = start;
       return end;
     }
   }

@@ -9,7 +9,7 @@ import { LuaTable } from '../runtime/table.ts';
 import { captureOf, capturesOf } from './string-captures.ts';
 import type { Pattern } from './string-pattern-nodes.ts';
 import { patternOf } from './string-pattern-parser.ts';
-import { matchStart, search } from './string-patterns.ts';
+import { search } from './string-patterns.ts';
 
 /** The memory charged per replacement in addition to its length. */
 const REPLACEMENT_BYTES = 64;
@@ -41,7 +41,7 @@ export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValu
   while (count < limit) {
     const end = search(pattern, subject, from);
     if (end < 0) break;
-    const start = matchStart;
+    const start = pattern.matchStart;
     count++;
     let added: string;
     if (same !== null) added = same;

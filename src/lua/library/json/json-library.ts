@@ -7,7 +7,7 @@
 import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts';
 import type { LuaFunction, LuaValue } from '../../runtime/lua-values.ts';
 import { LuaTable } from '../../runtime/table.ts';
-import { decodeJson, JSON_NULL } from './json-decode.ts';
+import { JSON_NULL, JsonDecoder } from './json-decode.ts';
 import { encodeJson } from './json-encode.ts';
 import { JsonSettings } from './json-settings.ts';
 
@@ -26,6 +26,7 @@ export function resetJsonSettings(): void {
 }
 
 function jsonLibraryWith(settings: JsonSettings): LuaTable {
+  const decoder = new JsonDecoder(settings);
   return LuaTable.of({
     encode(value: LuaValue) {
       if (arguments.length !== 1) badArgument(1, 'encode', 'expected 1 argument');
@@ -33,7 +34,7 @@ function jsonLibraryWith(settings: JsonSettings): LuaTable {
     },
     decode(text: LuaValue) {
       if (arguments.length !== 1) badArgument(1, 'decode', 'expected 1 argument');
-      return decodeJson(typeof text === 'string' ? text : checkText(text, 1, 'decode', 1), settings);
+      return decoder.decode(typeof text === 'string' ? text : checkText(text, 1, 'decode', 1));
     },
     encode_sparse_array(...args: LuaValue[]) {
       const name = 'encode_sparse_array';

@@ -5,7 +5,7 @@ import type { LuaResults, LuaValue } from '../../runtime/lua-values.ts';
 import { LuaTable } from '../../runtime/table.ts';
 import { discardText, finishText, startText } from '../byte-writer.ts';
 import { packValue } from './msgpack-pack.ts';
-import { unpackedUntil, unpackValues } from './msgpack-unpack.ts';
+import { Unpacker } from './msgpack-unpack.ts';
 
 const MAX_RESULTS = 7998;
 
@@ -42,8 +42,10 @@ export const msgpackLibrary = LuaTable.of({
   _DESCRIPTION: 'MessagePack C implementation for Lua',
 });
 
+const unpacker = new Unpacker();
+
 function unpackAll(text: string): LuaResults {
-  const values = unpackValues(text, 0, Number.POSITIVE_INFINITY);
+  const values = unpacker.unpack(text, 0, Number.POSITIVE_INFINITY);
   return values.length === 1 ? values[0] : values;
 }
 
@@ -57,8 +59,8 @@ function unpackSome(text: string, limit: number, offset: number): LuaResults {
   }
   if (offset > length) throw new LuaError(`Start offset ${offset | 0} greater than input length ${length}.`, 1);
   if (limit === 0 && offset === 0) return unpackAll(text);
-  const values = unpackValues(text, offset, limit);
+  const values = unpacker.unpack(text, offset, limit);
   if (values.length > MAX_RESULTS) throw new LuaError('stack overflow (in function mp_unpack_full)', 1);
-  const end = unpackedUntil();
+  const end = unpacker.at;
   return [end === length ? -1 : end, ...values];
 }
