@@ -47,19 +47,159 @@ const names = new Array<string>(KEPT_NAMES).fill('');
  */
 const exactMaps = new WeakMap<object, unknown[]>();
 
-/**
- * The read offset of the next element. One variable per thread is enough, because no application code runs while a
- * reply is decoded.
- */
-let pos = 0;
+/** A cursor over the elements of a reply. */
+class ValueReader {
+  /** The read offset of the next element. */
+  pos = 0;
+
+  readValue(buf: Buffer, wantsBuffers: boolean): unknown {
+    const type = buf[this.pos++];
+    if (type === DOLLAR) return this.readString(buf, 0, wantsBuffers);
+    if (type === COLON) return this.readInteger(buf);
+    if (type === PLUS && buf[this.pos] === LETTER_O && buf[this.pos + 1] === LETTER_K && buf[this.pos + 2] === CR) {
+      this.pos += 4;
+      return 'OK';
+    }
+    if (type !== UNDERSCORE) return this.readRare(buf, String.fromCharCode(type), wantsBuffers);
+    this.pos += 2;
+    return null;
+  }
+
+  private readRare(buf: Buffer, type: string, wantsBuffers: boolean): unknown {
+    switch (type) {
+      case '*':
+      case '~':
+      case '>':
+        return this.readArray(buf, wantsBuffers);
+      case '%':
+        return this.readMap(buf, wantsBuffers);
+      case ',':
+        return doubleOf(this.readLine(buf));
+      case '+':
+        return this.readLine(buf);
+      case '-':
+        return replyError(this.readLine(buf));
+      case '#':
+        this.pos += 3;
+        return buf[this.pos - 3] === LETTER_T;
+      case '(':
+        return this.readBigNumber(buf);
+      case '=':
+        return this.readString(buf, FORMAT_BYTES, wantsBuffers);
+      case '|':
+        this.readMap(buf, false);
+        return this.readValue(buf, wantsBuffers);
+      default:
+        throw new Error(`A reply has the unknown type ${JSON.stringify(type)}`);
+    }
+  }
+
+  /** Reads the length or element count of a RESP header. Returns -1 for a RESP2 null. */
+  private readCount(buf: Buffer): number {
+    let at = this.pos;
+    let count = 0;
+    if (buf[at] === MINUS) {
+      this.pos += 4;
+      return -1;
+    }
+    for (; buf[at] !== CR; at++) count = count * 10 + buf[at] - ZERO;
+    this.pos = at + 2;
+    return count;
+  }
+
+  private readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string | Buffer | null {
+    const length = this.readCount(buf);
+    if (length < 0) return null;
+    const start = this.pos + skipped;
+    const end = this.pos + length;
+    this.pos = end + 2;
+    return wantsBuffers ? copyOf(buf, start, end) : textOf(buf, start, end);
+  }
+
+  private readLine(buf: Buffer): string {
+    const start = this.pos;
+    this.pos = buf.indexOf(CR, start) + 2;
+    return buf.toString(undefined, start, this.pos - 2);
+  }
+
+  private readInteger(buf: Buffer): number | bigint {
+    const start = this.pos;
+    const isNegative = buf[start] === MINUS;
+    if (isNegative) this.pos++;
+    const size = this.readCount(buf);
+    if (this.pos - 2 - start <= EXACT_DIGITS) return isNegative ? -size : size;
+    const exact = BigInt(buf.toString('latin1', start, this.pos - 2));
+    return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
+  }
+
+  /**
+   * Reads a RESP3 big number. A script can return any string as a big number, so a non-numeric value is returned as a
+   * string.
+   */
+  private readBigNumber(buf: Buffer): bigint | string {
+    const text = this.readLine(buf);
+    return /^-?\d+$/.test(text) ? BigInt(text) : text;
+  }
+
+  private readArray(buf: Buffer, wantsBuffers: boolean): unknown[] | null {
+    const count = this.readCount(buf);
+    if (count < 0) return null;
+    const elements: unknown[] = [];
+    for (let i = 0; i < count; i++) elements.push(this.readValue(buf, wantsBuffers));
+    return elements;
+  }
+
+  private readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
+    const object: Record<string, unknown> = {};
+    let exact: unknown[] | null = null;
+    for (let left = this.readCount(buf); left > 0; left--) {
+      const start = this.pos;
+      const name = this.readName(buf);
+      const isText = !name.includes('\ufffd');
+      if (exact === null && (!isText || (name.charCodeAt(0) >= ZERO && name.charCodeAt(0) <= NINE)))
+        exactMaps.set(object, (exact = Object.entries(object).flat()));
+      if (!isText) this.pos = start;
+      const key = isText ? name : this.readValue(buf, wantsBuffers);
+      const value = this.readValue(buf, wantsBuffers);
+      exact?.push(key, value);
+      // Assigning to `__proto__` would replace the object's prototype.
+      if (name === '__proto__')
+        Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
+      else object[name] = value;
+    }
+    return object;
+  }
+
+  /**
+   * Reads a map key, using the `names` cache. Setting a property is much slower with a newly created string than with a
+   * string that V8 has already internalized as a property name.
+   */
+  private readName(buf: Buffer): string {
+    if (buf[this.pos] !== DOLLAR) return String(this.readValue(buf, false));
+    this.pos++;
+    const length = this.readCount(buf);
+    const start = this.pos;
+    const end = start + length;
+    this.pos = end + 2;
+    const slot = (buf[start] * 31 + buf[end - 1] * 7 + length) % KEPT_NAMES;
+    if (matchesBytes(names[slot], buf, start, end)) return names[slot];
+    const name = textOf(buf, start, end);
+    // Cache only names with one byte per character. `matchesBytes` could match any other name with the wrong bytes.
+    if (name.length === length && length <= KEPT_NAME_BYTES) names[slot] = name;
+    return name;
+  }
+}
+
+/** One reader per thread is enough, because no application code runs while a reply is decoded. */
+const reader = new ValueReader();
 
 /**
  * Decodes the complete reply at `start`, and throws it if it is an error reply. Nested errors, as in the reply of EXEC,
  * are returned as Error elements.
  */
 export function replyValue(buf: Buffer, start: number, wantsBuffers: boolean): unknown {
-  pos = start;
-  const value = readValue(buf, wantsBuffers);
+  reader.pos = start;
+  const value = reader.readValue(buf, wantsBuffers);
   if (buf[start] === MINUS) throw value;
   return value;
 }
@@ -91,70 +231,6 @@ export function errorText(reply: Buffer): string {
   return isFailure(reply) ? reply.toString('utf8', 1, reply.length - 2) : '';
 }
 
-function readValue(buf: Buffer, wantsBuffers: boolean): unknown {
-  const type = buf[pos++];
-  if (type === DOLLAR) return readString(buf, 0, wantsBuffers);
-  if (type === COLON) return readInteger(buf);
-  if (type === PLUS && buf[pos] === LETTER_O && buf[pos + 1] === LETTER_K && buf[pos + 2] === CR) {
-    pos += 4;
-    return 'OK';
-  }
-  if (type !== UNDERSCORE) return readRare(buf, String.fromCharCode(type), wantsBuffers);
-  pos += 2;
-  return null;
-}
-
-function readRare(buf: Buffer, type: string, wantsBuffers: boolean): unknown {
-  switch (type) {
-    case '*':
-    case '~':
-    case '>':
-      return readArray(buf, wantsBuffers);
-    case '%':
-      return readMap(buf, wantsBuffers);
-    case ',':
-      return doubleOf(readLine(buf));
-    case '+':
-      return readLine(buf);
-    case '-':
-      return replyError(readLine(buf));
-    case '#':
-      pos += 3;
-      return buf[pos - 3] === LETTER_T;
-    case '(':
-      return readBigNumber(buf);
-    case '=':
-      return readString(buf, FORMAT_BYTES, wantsBuffers);
-    case '|':
-      readMap(buf, false);
-      return readValue(buf, wantsBuffers);
-    default:
-      throw new Error(`A reply has the unknown type ${JSON.stringify(type)}`);
-  }
-}
-
-/** Reads the length or element count of a RESP header. Returns -1 for a RESP2 null. */
-function readCount(buf: Buffer): number {
-  let at = pos;
-  let count = 0;
-  if (buf[at] === MINUS) {
-    pos += 4;
-    return -1;
-  }
-  for (; buf[at] !== CR; at++) count = count * 10 + buf[at] - ZERO;
-  pos = at + 2;
-  return count;
-}
-
-function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string | Buffer | null {
-  const length = readCount(buf);
-  if (length < 0) return null;
-  const start = pos + skipped;
-  const end = pos + length;
-  pos = end + 2;
-  return wantsBuffers ? copyOf(buf, start, end) : textOf(buf, start, end);
-}
-
 /** Decodes buf[start, end) as UTF-8. */
 export function textOf(buf: Buffer, start: number, end: number): string {
   return (buf as Buffer & Utf8Slices).utf8Slice(start, end);
@@ -165,84 +241,11 @@ export function doubleOf(text: string): number {
   return Number(text.replace('inf', 'Infinity'));
 }
 
-function readLine(buf: Buffer): string {
-  const start = pos;
-  pos = buf.indexOf(CR, start) + 2;
-  return buf.toString(undefined, start, pos - 2);
-}
-
-function readInteger(buf: Buffer): number | bigint {
-  const start = pos;
-  const isNegative = buf[start] === MINUS;
-  if (isNegative) pos++;
-  const size = readCount(buf);
-  if (pos - 2 - start <= EXACT_DIGITS) return isNegative ? -size : size;
-  const exact = BigInt(buf.toString('latin1', start, pos - 2));
-  return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
-}
-
-/**
- * Reads a RESP3 big number. A script can return any string as a big number, so a non-numeric value is returned as a
- * string.
- */
-function readBigNumber(buf: Buffer): bigint | string {
-  const text = readLine(buf);
-  return /^-?\d+$/.test(text) ? BigInt(text) : text;
-}
-
-function readArray(buf: Buffer, wantsBuffers: boolean): unknown[] | null {
-  const count = readCount(buf);
-  if (count < 0) return null;
-  const elements: unknown[] = [];
-  for (let i = 0; i < count; i++) elements.push(readValue(buf, wantsBuffers));
-  return elements;
-}
-
-function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
-  const object: Record<string, unknown> = {};
-  let exact: unknown[] | null = null;
-  for (let left = readCount(buf); left > 0; left--) {
-    const start = pos;
-    const name = readName(buf);
-    const isText = !name.includes('\ufffd');
-    if (exact === null && (!isText || (name.charCodeAt(0) >= ZERO && name.charCodeAt(0) <= NINE)))
-      exactMaps.set(object, (exact = Object.entries(object).flat()));
-    if (!isText) pos = start;
-    const key = isText ? name : readValue(buf, wantsBuffers);
-    const value = readValue(buf, wantsBuffers);
-    exact?.push(key, value);
-    // Assigning to `__proto__` would replace the object's prototype.
-    if (name === '__proto__')
-      Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
-    else object[name] = value;
-  }
-  return object;
-}
-
 /** Returns the keys and values of a map in a reply, in the order in which they were sent. */
 export function entriesOf(map: Record<string, unknown>, wantsBuffers: boolean): [key: unknown, value: unknown][] {
   const all = exactMaps.get(map) ?? Object.entries(map).flat();
   const keyOf = (key: unknown): unknown => (wantsBuffers ? Buffer.from(key as string) : String(key));
   return Array.from({ length: all.length / 2 }, (_, i) => [keyOf(all[2 * i]), all[2 * i + 1]]);
-}
-
-/**
- * Reads a map key, using the `names` cache. Setting a property is much slower with a newly created string than with a
- * string that V8 has already internalized as a property name.
- */
-function readName(buf: Buffer): string {
-  if (buf[pos] !== DOLLAR) return String(readValue(buf, false));
-  pos++;
-  const length = readCount(buf);
-  const start = pos;
-  const end = start + length;
-  pos = end + 2;
-  const slot = (buf[start] * 31 + buf[end - 1] * 7 + length) % KEPT_NAMES;
-  if (matchesBytes(names[slot], buf, start, end)) return names[slot];
-  const name = textOf(buf, start, end);
-  // Cache only names with one byte per character. `matchesBytes` could match any other name with the wrong bytes.
-  if (name.length === length && length <= KEPT_NAME_BYTES) names[slot] = name;
-  return name;
 }
 
 /** Returns true if the bytes buf[start, end) equal the character codes of `text`. */
