@@ -135,6 +135,12 @@ export class ReplyWriter {
     this.line(MINUS, text);
   }
 
+  /** Writes an error reply and returns `result`, the value by which a parser tells its caller that it has failed. */
+  reject<const T>(text: string, result: T): T {
+    this.error(text);
+    return result;
+  }
+
   /** Writes an integer reply, |n| < 2^53. */
   integer(n: number): void {
     if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;

@@ -17,8 +17,7 @@ const BAD_BIT = 'ERR The bit argument must be 1 or 0.';
 function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   if (args.equalsIgnoreCase(index, 'bit')) return 1;
   if (args.equalsIgnoreCase(index, 'byte')) return 8;
-  reply.error(ERR.SYNTAX);
-  return 0;
+  return reply.reject(ERR.SYNTAX, 0);
 }
 
 /** Converts a possibly negative index, which counts from the end, to an offset from the start. Clamps it to 0. */

@@ -52,16 +52,14 @@ function typeArgument(args: Args, index: number, reply: ReplyWriter): number {
   const bits = parseInteger(args.buf, start + 1, end);
   if (letter === LETTER_I && bits >= 1 && bits <= 64) return -bits;
   if (letter === LETTER_U && bits >= 1 && bits <= 63) return bits;
-  reply.error(BAD_TYPE);
-  return 0;
+  return reply.reject(BAD_TYPE, 0);
 }
 
 function overflowArgument(args: Args, index: number, reply: ReplyWriter): Overflow | null {
   if (args.equalsIgnoreCase(index, 'wrap')) return OVERFLOW.wrap;
   if (args.equalsIgnoreCase(index, 'sat')) return OVERFLOW.saturate;
   if (args.equalsIgnoreCase(index, 'fail')) return OVERFLOW.fail;
-  reply.error(BAD_OVERFLOW);
-  return null;
+  return reply.reject(BAD_OVERFLOW, null);
 }
 
 /**
@@ -93,10 +91,7 @@ function operationAt(
   reply: ReplyWriter,
 ): FieldOperation | null {
   const action = actionAt(args, index);
-  if (action === null) {
-    reply.error(ERR.SYNTAX);
-    return null;
-  }
+  if (action === null) return reply.reject(ERR.SYNTAX, null);
   const type = typeArgument(args, index + 1, reply);
   if (type === 0) return null;
   const bits = Math.abs(type);

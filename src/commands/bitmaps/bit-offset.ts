@@ -26,8 +26,7 @@ export function bitOffsetArgument(
   const given = parseInteger(args.buf, inFields ? start + 1 : start, args.ends[index]);
   const offset = inFields ? given * fieldBits : given;
   if (offset >= 0 && Math.floor(offset / 8) < ctx.maxBulkBytes) return offset;
-  reply.error(BAD_OFFSET);
-  return Number.NaN;
+  return reply.reject(BAD_OFFSET, Number.NaN);
 }
 
 export function setbit(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

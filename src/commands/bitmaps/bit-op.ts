@@ -32,20 +32,12 @@ const sources = reused(new ByteRanges());
  */
 function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null {
   const named = OPERATIONS.find(([name]) => args.equalsIgnoreCase(1, name));
-  if (named === undefined) {
-    reply.error(ERR.SYNTAX);
-    return null;
-  }
+  if (named === undefined) return reply.reject(ERR.SYNTAX, null);
   const [name, operation] = named;
   const count = args.count - FIRST_SOURCE;
-  if (operation === BIT_OPERATION.not && count !== 1) {
-    reply.error(ONE_SOURCE);
-    return null;
-  }
-  if (operation > BIT_OPERATION.not && operation !== BIT_OPERATION.one && count < 2) {
-    reply.error(`ERR BITOP ${name.toUpperCase()} must be called with at least two source keys.`);
-    return null;
-  }
+  if (operation === BIT_OPERATION.not && count !== 1) return reply.reject(ONE_SOURCE, null);
+  if (operation > BIT_OPERATION.not && operation !== BIT_OPERATION.one && count < 2)
+    return reply.reject(`ERR BITOP ${name.toUpperCase()} must be called with at least two source keys.`, null);
   return operation;
 }
 

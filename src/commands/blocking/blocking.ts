@@ -22,13 +22,13 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
   if (whole >= 0 && whole <= MAX_USUAL_SECONDS) return whole * 1000;
   const seconds = parseLongDouble(args.buf, args.starts[index], args.ends[index]);
   if (seconds === null || seconds.range === 'nan')
-    return replyError(reply, 'ERR timeout is not a float or out of range');
-  if (seconds.range === 'infinite' && !seconds.negative) return replyError(reply, OUT_OF_RANGE);
-  if (seconds.range === 'infinite') return replyError(reply, 'ERR timeout is negative');
+    return reply.reject('ERR timeout is not a float or out of range', Number.NaN);
+  if (seconds.range === 'infinite' && !seconds.negative) return reply.reject(OUT_OF_RANGE, Number.NaN);
+  if (seconds.range === 'infinite') return reply.reject('ERR timeout is negative', Number.NaN);
   const ms = Math.ceil(
     (seconds.negative ? -1000 : 1000) * Number(seconds.mantissa) * 2 ** Math.max(seconds.exponent, -1000),
   );
-  if (ms > Number(MAX_I64)) return replyError(reply, OUT_OF_RANGE);
+  if (ms > Number(MAX_I64)) return reply.reject(OUT_OF_RANGE, Number.NaN);
   // Clamp to -1: a negative timeout beyond the range of a double is -Infinity here, and BigInt() would throw.
   return validateTimeout(BigInt(Math.max(ms, -1)), nowMs, reply);
 }
@@ -36,19 +36,14 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
 /** Parses a timeout in whole ms (0 means no timeout). Returns NaN after an error reply. */
 export function msArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
   const ms = parseInt64(args.buf, args.starts[index], args.ends[index]);
-  if (ms === null) return replyError(reply, 'ERR timeout is not an integer or out of range');
+  if (ms === null) return reply.reject('ERR timeout is not an integer or out of range', Number.NaN);
   return validateTimeout(ms, nowMs, reply);
 }
 
 function validateTimeout(ms: bigint, nowMs: number, reply: ReplyWriter): number {
-  if (ms < 0n) return replyError(reply, 'ERR timeout is negative');
-  if (ms > MAX_I64 - BigInt(Math.floor(nowMs))) return replyError(reply, OUT_OF_RANGE);
+  if (ms < 0n) return reply.reject('ERR timeout is negative', Number.NaN);
+  if (ms > MAX_I64 - BigInt(Math.floor(nowMs))) return reply.reject(OUT_OF_RANGE, Number.NaN);
   return Number(ms);
-}
-
-function replyError(reply: ReplyWriter, text: string): number {
-  reply.error(text);
-  return Number.NaN;
 }
 
 /**

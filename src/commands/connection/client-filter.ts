@@ -18,17 +18,14 @@ type FilterParser = (session: Session, args: Args, i: number, reply: ReplyWriter
 
 const CLIENT_TYPES = ['normal', 'slave', 'replica', 'pubsub', 'master', 'primary'];
 
-function replyError(reply: ReplyWriter, error: string): null {
-  reply.error(error);
-  return null;
-}
-
 /** Parses a positive integer argument. Returns NaN after an error reply. */
 function positive(args: Args, i: number, name: string, reply: ReplyWriter): number {
   const value = parseLong(args.buf, args.starts[i], args.ends[i]);
   if (value > 0) return value;
-  reply.error(`ERR ${name} ${Number.isNaN(value) ? 'is not an integer or out of range' : 'should be greater than 0'}`);
-  return Number.NaN;
+  return reply.reject(
+    `ERR ${name} ${Number.isNaN(value) ? 'is not an integer or out of range' : 'should be greater than 0'}`,
+    Number.NaN,
+  );
 }
 
 /** Returns a parser for a filter that compares its value with one string field of the client record. */
@@ -55,33 +52,32 @@ function ageTest(name: string, timeOf: (info: ClientInfo) => number): FilterPars
 function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): FilterParser {
   return (_session, args, i, reply) => {
     const wanted = [...new Set(args.text(i))];
-    if (wanted.some((letter) => !known.includes(letter))) {
-      return replyError(reply, `ERR Unknown ${name} found in the provided filter: ${args.text(i)}`);
-    }
+    if (wanted.some((letter) => !known.includes(letter)))
+      return reply.reject(`ERR Unknown ${name} found in the provided filter: ${args.text(i)}`, null);
     return (info) => wanted.every((letter) => lettersOf(info).includes(letter));
   };
 }
 
 const typeTest: FilterParser = (_session, args, i, reply) => {
   const type = args.text(i).toLowerCase();
-  if (!CLIENT_TYPES.includes(type)) return replyError(reply, `ERR Unknown client type '${args.text(i)}'`);
+  if (!CLIENT_TYPES.includes(type)) return reply.reject(`ERR Unknown client type '${args.text(i)}'`, null);
   return (info) => isOfType(info, type);
 };
 
 const userTest: FilterParser = ({ server }, args, i, reply) => {
   const user = server.users.find(args.text(i));
   return user === null
-    ? replyError(reply, `ERR No such user '${args.text(i)}'`)
+    ? reply.reject(`ERR No such user '${args.text(i)}'`, null)
     : (info) => info.userNumber === user.number;
 };
 
 const databaseTest: FilterParser = (session, args, i, reply) => {
   const db = parseLong(args.buf, args.starts[i], args.ends[i]);
-  if (Number.isNaN(db)) return replyError(reply, 'ERR DB is not an integer or out of range');
+  if (Number.isNaN(db)) return reply.reject('ERR DB is not an integer or out of range', null);
   const last = session.server.settings.number('databases') - 1;
   return db >= 0 && db <= last
     ? (info) => info.db === db
-    : replyError(reply, `ERR DB number should be between 0 and ${last}`);
+    : reply.reject(`ERR DB number should be between 0 and ${last}`, null);
 };
 
 /** Single-value filters that can be negated with the prefix NOT-. */
@@ -119,10 +115,7 @@ export class ClientFilter {
   /** Parses the options starting at argument 2. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
     for (let i = 2; i < args.count; ) {
-      if (i + 1 >= args.count) {
-        reply.error(ERR.SYNTAX);
-        return false;
-      }
+      if (i + 1 >= args.count) return reply.reject(ERR.SYNTAX, false);
       const next = this.readOption(args, i, reply);
       if (next === 0) return false;
       i = next;
@@ -138,10 +131,7 @@ export class ClientFilter {
     if (name === 'id') return this.readIds(args, i, isInverted, reply);
     if (word === 'skipme') return this.readSkipMe(args, i, reply);
     const reader = Object.hasOwn(INVERTIBLE, name) ? INVERTIBLE[name] : Object.hasOwn(PLAIN, word) ? PLAIN[word] : null;
-    if (reader === null) {
-      reply.error(ERR.SYNTAX);
-      return 0;
-    }
+    if (reader === null) return reply.reject(ERR.SYNTAX, 0);
     const test = reader(this.session, args, i + 1, reply);
     if (test === null) return 0;
     this.tests.set(word, isInverted ? (info) => !test(info) : test);
@@ -157,10 +147,7 @@ export class ClientFilter {
     for (; at < args.count; at++) {
       const id = parseLong(args.buf, args.starts[at], args.ends[at]);
       if (Number.isNaN(id) && at > i + 1) break;
-      if (!(id > 0)) {
-        reply.error('ERR client-id should be greater than 0');
-        return 0;
-      }
+      if (!(id > 0)) return reply.reject('ERR client-id should be greater than 0', 0);
       ids.add(id);
     }
     this.tests.set(isInverted ? 'not-id' : 'id', (info) => ids.has(info.id) !== isInverted);
@@ -170,8 +157,7 @@ export class ClientFilter {
   private readSkipMe(args: Args, i: number, reply: ReplyWriter): number {
     this.skipsCaller = args.equalsIgnoreCase(i + 1, 'yes');
     if (this.skipsCaller || args.equalsIgnoreCase(i + 1, 'no')) return i + 2;
-    reply.error(ERR.SYNTAX);
-    return 0;
+    return reply.reject(ERR.SYNTAX, 0);
   }
 
   matches(info: ClientInfo): boolean {

@@ -23,21 +23,12 @@ const NOT_TRACKING =
 
 /** Parses the client ID of REDIRECT in argument `i` into `options`. Returns false after an error reply. */
 function readRedirect(session: Session, args: Args, i: number, options: TrackingOptions, reply: ReplyWriter): boolean {
-  if (options.redirect !== 0) {
-    reply.error(REDIRECT_TWICE);
-    return false;
-  }
+  if (options.redirect !== 0) return reply.reject(REDIRECT_TWICE, false);
   const id = parseLong(args.buf, args.starts[i], args.ends[i]);
-  if (Number.isNaN(id)) {
-    reply.error(ERR.NOT_INTEGER);
-    return false;
-  }
+  if (Number.isNaN(id)) return reply.reject(ERR.NOT_INTEGER, false);
   // The target client must exist. A redirect to the calling client itself is stored as no redirect.
   const info = session.server.clients.list().find((one) => one.id === id);
-  if (info === undefined) {
-    reply.error(REDIRECT_MISSING);
-    return false;
-  }
+  if (info === undefined) return reply.reject(REDIRECT_MISSING, false);
   options.redirect = id === session.id ? 0 : id;
   options.redirectRecord = info.record;
   return true;
@@ -63,10 +54,7 @@ function parseOptions(session: Session, args: Args, reply: ReplyWriter): Trackin
     else if (args.equalsIgnoreCase(i, 'optout')) options.optOut = true;
     else if (args.equalsIgnoreCase(i, 'noloop')) options.noLoop = true;
     else if (args.equalsIgnoreCase(i, 'prefix') && hasValue) options.prefixes.push(args.text(++i));
-    else {
-      reply.error(ERR.SYNTAX);
-      return null;
-    }
+    else return reply.reject(ERR.SYNTAX, null);
   }
   return options;
 }

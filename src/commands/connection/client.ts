@@ -171,8 +171,7 @@ export function clientMaintNotifications(_session: Session, args: Args, reply: R
 function onOff(args: Args, reply: ReplyWriter): boolean | null {
   if (args.equalsIgnoreCase(2, 'on')) return true;
   if (args.equalsIgnoreCase(2, 'off')) return false;
-  reply.error(ERR.SYNTAX);
-  return null;
+  return reply.reject(ERR.SYNTAX, null);
 }
 
 export function clientNoEvict(session: Session, args: Args, reply: ReplyWriter): void {

@@ -64,26 +64,21 @@ class RestoreOptions {
         this.absolute = true;
       } else if (args.equalsIgnoreCase(i, 'idletime') && more > 0 && this.frequency < 0) {
         const idle = numberOf(args, ++i);
-        if (idle === null) return replyError(reply, ERR.NOT_INTEGER);
-        if (idle < 0) return replyError(reply, 'ERR Invalid IDLETIME value, must be >= 0');
+        if (idle === null) return reply.reject(ERR.NOT_INTEGER, false);
+        if (idle < 0) return reply.reject('ERR Invalid IDLETIME value, must be >= 0', false);
         this.idleSeconds = idle;
       } else if (args.equalsIgnoreCase(i, 'freq') && more > 0 && this.idleSeconds < 0) {
         const frequency = numberOf(args, ++i);
-        if (frequency === null) return replyError(reply, ERR.NOT_INTEGER);
+        if (frequency === null) return reply.reject(ERR.NOT_INTEGER, false);
         if (frequency < 0 || frequency > MAX_FREQUENCY)
-          return replyError(reply, 'ERR Invalid FREQ value, must be >= 0 and <= 255');
+          return reply.reject('ERR Invalid FREQ value, must be >= 0 and <= 255', false);
         this.frequency = frequency;
       } else {
-        return replyError(reply, ERR.SYNTAX);
+        return reply.reject(ERR.SYNTAX, false);
       }
     }
     return true;
   }
-}
-
-function replyError(reply: ReplyWriter, text: string): false {
-  reply.error(text);
-  return false;
 }
 
 /** Parses an int64 argument, losing precision beyond ±2^53. Returns null if the argument is not an int64. */

@@ -27,20 +27,13 @@ function parseConditions(args: Args, reply: ReplyWriter): number {
   let bits = 0;
   for (let i = 3; i < args.count; i++) {
     const condition = CONDITIONS.find(([word]) => args.equalsIgnoreCase(i, word));
-    if (condition === undefined) {
-      reply.error(`ERR Unsupported option ${args.text(i)}`);
-      return -1;
-    }
+    if (condition === undefined) return reply.reject(`ERR Unsupported option ${args.text(i)}`, -1);
     bits |= condition[1];
   }
-  if ((bits & NX) !== 0 && bits !== NX) {
-    reply.error('ERR NX and XX, GT or LT options at the same time are not compatible');
-    return -1;
-  }
-  if ((bits & GT) !== 0 && (bits & LT) !== 0) {
-    reply.error('ERR GT and LT options at the same time are not compatible');
-    return -1;
-  }
+  if ((bits & NX) !== 0 && bits !== NX)
+    return reply.reject('ERR NX and XX, GT or LT options at the same time are not compatible', -1);
+  if ((bits & GT) !== 0 && (bits & LT) !== 0)
+    return reply.reject('ERR GT and LT options at the same time are not compatible', -1);
   return bits;
 }
 
@@ -69,15 +62,9 @@ function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, r
  */
 function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInt64(args.buf, args.starts[2], args.ends[2]);
-  if (given === null) {
-    reply.error(ERR.NOT_INTEGER);
-    return Number.NaN;
-  }
+  if (given === null) return reply.reject(ERR.NOT_INTEGER, Number.NaN);
   const span = given * BigInt(unitMs);
-  if (span > MAX_INT64 - BigInt(baseMs) || span < MIN_INT64) {
-    reply.error(invalidExpireTime(name));
-    return Number.NaN;
-  }
+  if (span > MAX_INT64 - BigInt(baseMs) || span < MIN_INT64) return reply.reject(invalidExpireTime(name), Number.NaN);
   return given < 0n ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
 }
 

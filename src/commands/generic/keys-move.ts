@@ -65,10 +65,7 @@ function writeCopy(
     build === null && isSingleBlock(from, h)
       ? storeBlock(ctx, from, h, dbTo, old)
       : storeBuilt(ctx, build ?? PayloadBuild.copying(from, h, to), from.expiryOf(h), dbTo, old);
-  if (typeof copied === 'string') {
-    reply.error(copied);
-    return false;
-  }
+  if (typeof copied === 'string') return reply.reject(copied, false);
   if (parts > 0)
     writeEnd((argc) => ctx.records.journalInstead().start(ctx, to, dbTo, argc), SEQUENCE.stepped, parts, to, copied);
   else if (from !== to) ctx.effectValue(2, true, dbTo);

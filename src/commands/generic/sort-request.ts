@@ -49,10 +49,7 @@ export class SortRequest {
       } else if (left >= 1 && mayStore && args.equalsIgnoreCase(i, 'store')) this.store = ++i;
       else if (left >= 1 && args.equalsIgnoreCase(i, 'by')) this.takeBy(args, ++i);
       else if (left >= 1 && args.equalsIgnoreCase(i, 'get')) this.gets.push(++i);
-      else {
-        reply.error(ERR.SYNTAX);
-        return false;
-      }
+      else return reply.reject(ERR.SYNTAX, false);
     }
     return true;
   }

@@ -18,19 +18,13 @@ function number(args: Args, index: number): number {
   return parseFloatStrict(args.buf, args.starts[index], args.ends[index]);
 }
 
-/** Writes the error reply and returns false, so that a parser can do both in its `return`. */
-export function replyError(reply: ReplyWriter, error: string): false {
-  reply.error(error);
-  return false;
-}
-
 /** Reads longitude and latitude from argument `index` on. Returns false after an error reply. */
 export function pointArgument(args: Args, index: number, point: GeoPoint, reply: ReplyWriter): boolean {
   point.longitude = number(args, index);
   point.latitude = number(args, index + 1);
-  if (Number.isNaN(point.longitude) || Number.isNaN(point.latitude)) return replyError(reply, ERR.NOT_FLOAT);
+  if (Number.isNaN(point.longitude) || Number.isNaN(point.latitude)) return reply.reject(ERR.NOT_FLOAT, false);
   if (isValidPoint(point.longitude, point.latitude)) return true;
-  return replyError(reply, `ERR invalid longitude,latitude pair ${fixed(point.longitude)},${fixed(point.latitude)}`);
+  return reply.reject(`ERR invalid longitude,latitude pair ${fixed(point.longitude)},${fixed(point.latitude)}`, false);
 }
 
 /** Formats a number like C's %f. */
@@ -45,16 +39,15 @@ export function unitArgument(args: Args, index: number, reply: ReplyWriter): num
   if (args.equalsIgnoreCase(index, 'km')) return 1000;
   if (args.equalsIgnoreCase(index, 'ft')) return 0.3048;
   if (args.equalsIgnoreCase(index, 'mi')) return 1609.34;
-  reply.error(UNIT_ERROR);
-  return Number.NaN;
+  return reply.reject(UNIT_ERROR, Number.NaN);
 }
 
 /** Reads radius and unit from argument `index` on. Returns false after an error reply. */
 export function radiusArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = false;
   shape.radius = number(args, index);
-  if (Number.isNaN(shape.radius)) return replyError(reply, 'ERR need numeric radius');
-  if (shape.radius < 0) return replyError(reply, 'ERR radius cannot be negative');
+  if (Number.isNaN(shape.radius)) return reply.reject('ERR need numeric radius', false);
+  if (shape.radius < 0) return reply.reject('ERR radius cannot be negative', false);
   shape.meters = unitArgument(args, index + 1, reply);
   return !Number.isNaN(shape.meters);
 }
@@ -68,10 +61,8 @@ const MAX_VERTICES = 2 ** 31 - 1;
 export function polygonArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): number {
   const count = rangeArgument(args, index, -MAX_VERTICES, MAX_VERTICES, reply, 'ERR invalid number of vertices');
   if (Number.isNaN(count)) return 0;
-  if (count < 3 || index + count * 2 >= args.count) {
-    reply.error('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');
-    return 0;
-  }
+  if (count < 3 || index + count * 2 >= args.count)
+    return reply.reject('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices', 0);
   const vertices = newArray(Float64Array, count * 2);
   const point = new GeoPoint();
   for (let i = 0; i < count; i++) {
@@ -89,10 +80,10 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
 export function boxArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = true;
   shape.width = number(args, index);
-  if (Number.isNaN(shape.width)) return replyError(reply, 'ERR need numeric width');
+  if (Number.isNaN(shape.width)) return reply.reject('ERR need numeric width', false);
   shape.height = number(args, index + 1);
-  if (Number.isNaN(shape.height)) return replyError(reply, 'ERR need numeric height');
-  if (shape.width < 0 || shape.height < 0) return replyError(reply, 'ERR height or width cannot be negative');
+  if (Number.isNaN(shape.height)) return reply.reject('ERR need numeric height', false);
+  if (shape.width < 0 || shape.height < 0) return reply.reject('ERR height or width cannot be negative', false);
   shape.meters = unitArgument(args, index + 2, reply);
   return !Number.isNaN(shape.meters);
 }

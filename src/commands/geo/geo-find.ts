@@ -15,7 +15,7 @@ import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.
 import { hasHexadecimal } from '../sorted-sets/sorted-set-arguments.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
 import { distanceText, memberPoint, replyCoordinates } from './geo.ts';
-import { boxArgument, pointArgument, polygonArgument, radiusArgument, replyError } from './geo-arguments.ts';
+import { boxArgument, pointArgument, polygonArgument, radiusArgument } from './geo-arguments.ts';
 
 const ORDER = { none: 0, ascending: 1, descending: 2 } as const;
 
@@ -93,7 +93,7 @@ class GeoFinder {
     } else {
       // If the key does not exist, skip the member and the radius; only the options are validated.
       if (ctx.entry === 0) return true;
-      if (!memberPoint(ctx, args, 2, this.centre)) return replyError(reply, NO_MEMBER);
+      if (!memberPoint(ctx, args, 2, this.centre)) return reply.reject(NO_MEMBER, false);
     }
     this.takeCentre();
     return radiusArgument(args, form.options - 2, this.shape, reply);
@@ -125,7 +125,7 @@ class GeoFinder {
     if (left >= 1 && args.equalsIgnoreCase(i, 'count')) {
       this.count = longArgument(args, i + 1, reply);
       if (Number.isNaN(this.count)) return 0;
-      return this.count > 0 || replyError(reply, 'ERR COUNT must be > 0') ? 2 : 0;
+      return this.count > 0 ? 2 : reply.reject('ERR COUNT must be > 0', 0);
     }
     if (form.stores === 'by option' && left >= 1) {
       const byDistance = args.equalsIgnoreCase(i, 'storedist');
@@ -136,8 +136,7 @@ class GeoFinder {
       }
     }
     if (form.centre === 'options') return this.parseSearchOption(ctx, args, i, form, reply);
-    reply.error(ERR.SYNTAX);
-    return 0;
+    return reply.reject(ERR.SYNTAX, 0);
   }
 
   private parseSearchOption(ctx: CommandContext, args: Args, i: number, form: SearchForm, reply: ReplyWriter): number {
@@ -152,11 +151,11 @@ class GeoFinder {
       return 1;
     }
     // BYPOLYGON defines both the centre and the shape, so no other FROM or BY option may follow it.
-    if (this.shape.polygon !== null) return replyError(reply, ERR.SYNTAX) ? 1 : 0;
+    if (this.shape.polygon !== null) return reply.reject(ERR.SYNTAX, 0);
     if (left >= 1 && !this.hasPoint && args.equalsIgnoreCase(i, 'frommember')) {
       this.hasMember = true;
       if (ctx.entry === 0) return 2;
-      if (!memberPoint(ctx, args, i + 1, this.centre)) return replyError(reply, NO_MEMBER) ? 2 : 0;
+      if (!memberPoint(ctx, args, i + 1, this.centre)) return reply.reject(NO_MEMBER, 0);
       this.takeCentre();
       return 2;
     }
@@ -174,8 +173,7 @@ class GeoFinder {
       this.hasBox = true;
       return boxArgument(args, i + 1, this.shape, reply) ? 4 : 0;
     }
-    reply.error(ERR.SYNTAX);
-    return 0;
+    return reply.reject(ERR.SYNTAX, 0);
   }
 
   private conflict(args: Args, form: SearchForm): string | null {

@@ -115,8 +115,7 @@ export function reserveForPairs(
   if (bytes > MAX_FIELD) {
     for (let i = first; i < args.count; i += step) {
       if (args.length(i) <= MAX_FIELD) continue;
-      reply.error(FIELD_TOO_LONG);
-      return false;
+      return reply.reject(FIELD_TOO_LONG, false);
     }
   }
   const isNew = ctx.entry === 0;
@@ -124,6 +123,5 @@ export function reserveForPairs(
   if (pairs <= FREE_PAIRS && bytes <= FREE_BYTES && list <= FREE_BYTES / 4) return true;
   const own = bytes - ctx.large.privateBytes;
   if (ctx.reserve(isNew ? hashes.newBytes(pairs, own) : hashes.growthBytes(pairs, own))) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }

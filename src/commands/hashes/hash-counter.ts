@@ -86,14 +86,10 @@ export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
  */
 function addBig(hashes: Hashes, isPresent: boolean, by: bigint, reply: ReplyWriter): number {
   const value = isPresent ? parseInt64(hashes.vBuf, hashes.vStart, hashes.vEnd) : 0n;
-  if (value === null) {
-    reply.error(VALUE_NOT_INTEGER);
-    return -1;
-  }
+  if (value === null) return reply.reject(VALUE_NOT_INTEGER, -1);
   const sum = value + by;
   if (isInt64(sum)) return digits.write(sum.toString(), 0, 'latin1');
-  reply.error(ERR.OVERFLOW);
-  return -1;
+  return reply.reject(ERR.OVERFLOW, -1);
 }
 
 export function hincrbyfloat(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -20,24 +20,15 @@ const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
  * message for an invalid count.
  */
 export function fieldCount(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
-  if (at >= args.count || !args.equalsIgnoreCase(at, 'fields')) {
-    reply.error(MISPLACED);
-    return 0;
-  }
+  if (at >= args.count || !args.equalsIgnoreCase(at, 'fields')) return reply.reject(MISPLACED, 0);
   return countAfter(args, at, step, notPositive, reply);
 }
 
 /** Like `fieldCount`, but does not check that argument `at` is the keyword FIELDS. */
 export function countAfter(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
-  if (!(count > 0)) {
-    reply.error(notPositive);
-    return 0;
-  }
-  if (count * step !== args.count - at - 2) {
-    reply.error(MISCOUNTED);
-    return 0;
-  }
+  if (!(count > 0)) return reply.reject(notPositive, 0);
+  if (count * step !== args.count - at - 2) return reply.reject(MISCOUNTED, 0);
   return count;
 }
 
@@ -55,24 +46,19 @@ export class FieldBlock {
    * a bad number. Returns the index of the block's last argument, or 0 after an error reply.
    */
   read(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
-    if (this.at !== 0) return replyError(reply, 'ERR FIELDS keyword specified multiple times');
+    if (this.at !== 0) return reply.reject('ERR FIELDS keyword specified multiple times', 0);
     const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
-    if (!(count > 0 && count <= MAX_FIELDS)) return replyError(reply, notPositive);
+    if (!(count > 0 && count <= MAX_FIELDS)) return reply.reject(notPositive, 0);
     this.at = at;
     this.count = count;
     const last = at + 1 + count * step;
-    return last < args.count ? last : replyError(reply, 'ERR wrong number of arguments');
+    return last < args.count ? last : reply.reject('ERR wrong number of arguments', 0);
   }
 
   /** Returns true if a block has been read, or false after an error reply. */
   isComplete(reply: ReplyWriter): boolean {
-    return this.at !== 0 || replyError(reply, MISPLACED) > 0;
+    return this.at !== 0 || reply.reject(MISPLACED, 0) > 0;
   }
-}
-
-function replyError(reply: ReplyWriter, error: string): 0 {
-  reply.error(error);
-  return 0;
 }
 
 /** Parses a field expiry time. Returns `baseMs` + argument `at` * `unitMs` in Unix ms, or NaN after an error reply. */
@@ -86,18 +72,11 @@ export function fieldExpiry(
   reply: ReplyWriter,
 ): number {
   const given = parseLong(args.buf, args.starts[at], args.ends[at]);
-  if (Number.isNaN(given)) {
-    reply.error(ERR.NOT_INTEGER);
-    return Number.NaN;
-  }
-  if (given < 0) {
-    reply.error('ERR invalid expire time, must be >= 0');
-    return Number.NaN;
-  }
+  if (Number.isNaN(given)) return reply.reject(ERR.NOT_INTEGER, Number.NaN);
+  if (given < 0) return reply.reject('ERR invalid expire time, must be >= 0', Number.NaN);
   const expiry = given * unitMs + baseMs;
   if (expiry <= MAX_FIELD_EXPIRY_MS) return expiry;
   // A record may come from Valkey, which accepts any 64-bit time. Clamp it to 2^53 ms, as for key expiry times.
   if (ctx.isRecord) return Math.min(expiry, Number.MAX_SAFE_INTEGER);
-  reply.error(invalidExpireTime(name));
-  return Number.NaN;
+  return reply.reject(invalidExpireTime(name), Number.NaN);
 }

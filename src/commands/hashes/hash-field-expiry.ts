@@ -110,10 +110,11 @@ function readCondition(ctx: CommandContext, args: Args, block: FieldBlock, reply
     }
     const found = conditionAt(args, i);
     // Valkey 9.1 accepts XX together with GT or LT, and keeps both in its record.
-    if (found === 0 || (condition !== 0 && condition !== found && !ctx.isRecord)) {
-      reply.error(found === 0 ? `ERR unknown argument: ${args.text(i)}` : 'ERR Multiple condition flags specified');
-      return -1;
-    }
+    if (found === 0 || (condition !== 0 && condition !== found && !ctx.isRecord))
+      return reply.reject(
+        found === 0 ? `ERR unknown argument: ${args.text(i)}` : 'ERR Multiple condition flags specified',
+        -1,
+      );
     condition |= found;
   }
   return block.isComplete(reply) ? condition : -1;
@@ -184,8 +185,7 @@ export function reserveForExpiries(
   for (let arg = first; arg < first + count * step; arg += step)
     bytes += hashes.entryBytes(args.buf, args.starts[arg], args.ends[arg]);
   if (ctx.reserve(hashes.growthBytes(count * step, bytes))) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 function expireField(

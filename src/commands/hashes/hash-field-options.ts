@@ -77,15 +77,11 @@ class FieldOptions {
         if (args.equalsIgnoreCase(i, 'nx')) this.onlyNewKey = true;
         else this.onlyPresentKey = true;
       } else {
-        reply.error(`ERR unknown argument: ${args.text(i)}`);
-        return false;
+        return reply.reject(`ERR unknown argument: ${args.text(i)}`, false);
       }
     }
     if (recordedTime !== null && !this.readTime(ctx, args, ...recordedTime, sets, reply)) return false;
-    if (this.onlyNewKey && this.onlyPresentKey) {
-      reply.error(ERR.SYNTAX);
-      return false;
-    }
+    if (this.onlyNewKey && this.onlyPresentKey) return reply.reject(ERR.SYNTAX, false);
     return this.block.isComplete(reply);
   }
 
@@ -94,15 +90,15 @@ class FieldOptions {
   }
 
   private conflict(sets: boolean, reply: ReplyWriter): boolean {
-    reply.error(`ERR Only one of EX, PX, EXAT, PXAT or ${sets ? 'KEEPTTL' : 'PERSIST'} arguments can be specified`);
-    return false;
+    return reply.reject(
+      `ERR Only one of EX, PX, EXAT, PXAT or ${sets ? 'KEEPTTL' : 'PERSIST'} arguments can be specified`,
+      false,
+    );
   }
 
   private readCondition(args: Args, i: number, reply: ReplyWriter): boolean {
-    if (this.onlyNew || this.onlyPresent) {
-      reply.error('ERR Only one of FXX or FNX arguments can be specified');
-      return false;
-    }
+    if (this.onlyNew || this.onlyPresent)
+      return reply.reject('ERR Only one of FXX or FNX arguments can be specified', false);
     this.onlyNew = args.equalsIgnoreCase(i, 'fnx');
     this.onlyPresent = !this.onlyNew;
     return true;
@@ -117,10 +113,7 @@ class FieldOptions {
     sets: boolean,
     reply: ReplyWriter,
   ): boolean {
-    if (i >= args.count) {
-      reply.error('ERR missing expire time');
-      return false;
-    }
+    if (i >= args.count) return reply.reject('ERR missing expire time', false);
     const expiry = fieldExpiry(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
     if (Number.isNaN(expiry)) return false;
     // Map an expiry time of 0 to 1, because 0 means NO_TIME. Both times are in the past.

@@ -42,10 +42,7 @@ export function pfdebug(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 /** Converts the value to the dense encoding. Returns false after an error reply. */
 function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean {
   const { ks } = ctx;
-  if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd) || !scratch.makeDense()) {
-    reply.error(DAMAGED);
-    return false;
-  }
+  if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd) || !scratch.makeDense()) return reply.reject(DAMAGED, false);
   storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
   // Count the conversion as a change, but emit no keyspace event, because Redis has none for it.
   ctx.countChanges();

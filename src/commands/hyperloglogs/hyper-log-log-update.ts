@@ -44,14 +44,10 @@ const union = new HyperLogLogUnion();
  * error reply.
  */
 export function openHyperLogLog(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
-  if (ks.typeOf(h) !== TYPE_STRING) {
-    reply.error(ERR.WRONGTYPE);
-    return false;
-  }
+  if (ks.typeOf(h) !== TYPE_STRING) return reply.reject(ERR.WRONGTYPE, false);
   ks.value(h);
   if (isHyperLogLog(ks.vBuf, ks.vStart, ks.vEnd)) return true;
-  reply.error(NOT_HYPER_LOG_LOG);
-  return false;
+  return reply.reject(NOT_HYPER_LOG_LOG, false);
 }
 
 // ---- PFADD
@@ -183,8 +179,7 @@ function readUnion(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean
     if (isDense(ks.vBuf, ks.vStart)) {
       union.addDense(ks.vView, ks.vBuf, ks.vStart);
     } else if (!union.addSparse(ks.vBuf, ks.vStart, ks.vEnd)) {
-      reply.error(DAMAGED);
-      return false;
+      return reply.reject(DAMAGED, false);
     }
   }
   return true;

@@ -63,8 +63,7 @@ export class MoveManyRequest {
 }
 
 function replySyntaxError(reply: ReplyWriter): false {
-  reply.error(ERR.SYNTAX);
-  return false;
+  return reply.reject(ERR.SYNTAX, false);
 }
 
 /** A copy of the elements being moved, in source order. */
@@ -87,10 +86,8 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
   lists.open(sourceSpace.structure(source), sourceSpace.encodingOf(source));
   collect(ctx, 1, request.fromTail ? length - count : 0, count);
   const { ks } = ctx;
-  if (!ks.reserve(ks.values.lists.growthBytes(count, block.memberBytes) * 2 + MOVE_CAPACITY_BYTES)) {
-    reply.error(ERR.OOM);
-    return false;
-  }
+  if (!ks.reserve(ks.values.lists.growthBytes(count, block.memberBytes) * 2 + MOVE_CAPACITY_BYTES))
+    return reply.reject(ERR.OOM, false);
   if (!reserveRecord(ctx, ks, count, block.memberBytes, reply)) return false;
   replyBlock(request.isReversed, reply);
   // When a whole list is moved onto itself, push before removing. Otherwise the list would become empty, and the key

@@ -39,10 +39,7 @@ export function moveElement(
   const same = target === source && ctx.ks === sourceSpace;
   const bytes = copyEndElement(ctx, from, source, fromTail);
   const ks = ctx.space(to);
-  if (!ks.reserve(bytes * 2 + MOVE_CAPACITY_BYTES)) {
-    reply.error(ERR.OOM);
-    return false;
-  }
+  if (!ks.reserve(bytes * 2 + MOVE_CAPACITY_BYTES)) return reply.reject(ERR.OOM, false);
   const isOwnRecord = ks === sourceSpace && !ctx.isCrossShard;
   if (!isOwnRecord && !reserveRecord(ctx, ks, 1, bytes, reply)) return false;
   reply.bulk(movedElement, 0, bytes);

@@ -73,8 +73,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
 function reserveFor(ctx: CommandContext, elements: number, bytes: number, reply: ReplyWriter): boolean {
   const need = ctx.ks.values.lists.growthBytes(elements, bytes);
   if (need <= SMALL_GROWTH_BYTES || ctx.reserve(need)) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 export function linsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -94,8 +94,7 @@ export class PopManyRequest {
 }
 
 function replySyntaxError(reply: ReplyWriter): false {
-  reply.error(ERR.SYNTAX);
-  return false;
+  return reply.reject(ERR.SYNTAX, false);
 }
 
 /**

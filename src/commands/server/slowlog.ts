@@ -50,8 +50,7 @@ function logArgument({ server }: Session, args: Args, index: number, reply: Repl
   if (args.equalsIgnoreCase(index, 'slow')) return server.slowLog;
   if (args.equalsIgnoreCase(index, 'large-request')) return server.sizeLogs.requests;
   if (args.equalsIgnoreCase(index, 'large-reply')) return server.sizeLogs.replies;
-  reply.error('ERR type should be one of the following: slow, large-request, large-reply');
-  return null;
+  return reply.reject('ERR type should be one of the following: slow, large-request, large-reply', null);
 }
 
 export function commandlogGet(session: Session, args: Args, reply: ReplyWriter): void {

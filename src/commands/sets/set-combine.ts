@@ -53,10 +53,7 @@ function openInputs(ctx: CommandContext, first: number, last: number, reply: Rep
   for (let arg = first; arg <= last; arg++) {
     const h = ctx.findRead(arg);
     const { ks } = ctx;
-    if (h !== 0 && ks.typeOf(h) !== TYPE_SET) {
-      reply.error(ERR.WRONGTYPE);
-      return false;
-    }
+    if (h !== 0 && ks.typeOf(h) !== TYPE_SET) return reply.reject(ERR.WRONGTYPE, false);
     const index = inputs.length;
     if (index > 0 && seen !== null) {
       const set = h === 0 ? 0 : ks.shard * TWO_32 + (ks.structure(h) >>> 0);

@@ -40,8 +40,7 @@ export function reserveMembers(
     if (entry === 0 || encoding === SET_ENCODING.table || ks.arena.blockBytes(root) <= FEW_BYTES / 4) return true;
   }
   if (ctx.reserve(sets.growthBytes(root, encoding, members, memberBytes))) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 /** Creates key argument `arg`, which must not exist, with the open set as its value. Returns the new entry. */

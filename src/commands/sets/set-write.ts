@@ -17,8 +17,7 @@ function lengthsAllowed(args: Args, first: number, reply: ReplyWriter): boolean 
   if (args.ends[args.count - 1] - args.starts[first] <= MAX_SET_MEMBER_BYTES) return true;
   for (let i = first; i < args.count; i++) {
     if (args.length(i) <= MAX_SET_MEMBER_BYTES) continue;
-    reply.error(MEMBER_TOO_LONG);
-    return false;
+    return reply.reject(MEMBER_TOO_LONG, false);
   }
   return true;
 }

@@ -164,8 +164,7 @@ function recordInDecimal(
 function lengthsFit(args: Args, first: number, step: number, reply: ReplyWriter): boolean {
   for (let arg = first; arg < args.count; arg += step) {
     if (args.length(arg) <= MAX_MEMBER_BYTES) continue;
-    reply.error(MEMBER_TOO_LONG);
-    return false;
+    return reply.reject(MEMBER_TOO_LONG, false);
   }
   return true;
 }

@@ -9,8 +9,7 @@ import type { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score
 export function atLeastArgument(args: Args, index: number, min: number, reply: ReplyWriter, errorText: string): number {
   const value = longArgument(args, index, reply, errorText);
   if (!(value < min)) return value;
-  reply.error(errorText);
-  return Number.NaN;
+  return reply.reject(errorText, Number.NaN);
 }
 
 const ZERO = 48;
@@ -51,14 +50,12 @@ export function parseScoreArguments(
 ): boolean {
   const { buf, starts, ends } = args;
   if (range.parse(buf, starts[min], ends[min], starts[max], ends[max])) return true;
-  reply.error('ERR min or max is not a float');
-  return false;
+  return reply.reject('ERR min or max is not a float', false);
 }
 
 /** Like `parseScoreArguments`, but for a lexicographical range. */
 export function parseLexArguments(range: LexRange, args: Args, min: number, max: number, reply: ReplyWriter): boolean {
   const { buf, starts, ends } = args;
   if (range.parse(buf, starts[min], ends[min], starts[max], ends[max])) return true;
-  reply.error('ERR min or max not valid string range item');
-  return false;
+  return reply.reject('ERR min or max not valid string range item', false);
 }

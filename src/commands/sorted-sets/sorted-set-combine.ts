@@ -58,14 +58,14 @@ class Combination implements ElementVisitor {
     const first = numkeysAt + 1;
     const keys = longArgument(args, numkeysAt, reply);
     if (Number.isNaN(keys)) return false;
-    if (keys < 1) return replyError(reply, `ERR at least 1 input key is needed for '${form.name}' command`);
-    if (keys > args.count - first) return replyError(reply, ERR.SYNTAX);
+    if (keys < 1) return reply.reject(`ERR at least 1 input key is needed for '${form.name}' command`, false);
+    if (keys > args.count - first) return reply.reject(ERR.SYNTAX, false);
     if (keys > POOLED_INPUTS) ctx.budget.hold(keys * HEAP_BYTES_PER_INPUT);
     this.inputs = [];
     for (let i = 0; i < keys; i++) {
       if (this.pool.length === i && i < POOLED_INPUTS) this.pool.push(new CombineInput());
       const input = i < POOLED_INPUTS ? this.pool[i] : new CombineInput();
-      if (!input.open(ctx, first + i)) return replyError(reply, ERR.WRONGTYPE);
+      if (!input.open(ctx, first + i)) return reply.reject(ERR.WRONGTYPE, false);
       this.inputs.push(input);
     }
     return this.parseOptions(args, first + keys, keys, form, reply);
@@ -79,14 +79,14 @@ class Combination implements ElementVisitor {
         if (!this.parseWeights(args, i + 1, reply)) return false;
         i += keys;
       } else if (hasWeights && left >= 2 && args.equalsIgnoreCase(i, 'aggregate')) {
-        if (!this.parseAggregate(args, ++i)) return replyError(reply, ERR.SYNTAX);
+        if (!this.parseAggregate(args, ++i)) return reply.reject(ERR.SYNTAX, false);
       } else if (form.event === null && !form.cardinalityOnly && args.equalsIgnoreCase(i, 'withscores')) {
         this.withScores = true;
       } else if (form.cardinalityOnly && left >= 2 && args.equalsIgnoreCase(i, 'limit')) {
         this.limit = atLeastArgument(args, ++i, 0, reply, "ERR LIMIT can't be negative");
         if (Number.isNaN(this.limit)) return false;
       } else {
-        return replyError(reply, ERR.SYNTAX);
+        return reply.reject(ERR.SYNTAX, false);
       }
     }
     return true;
@@ -95,7 +95,7 @@ class Combination implements ElementVisitor {
   private parseWeights(args: Args, from: number, reply: ReplyWriter): boolean {
     for (let i = 0; i < this.inputs.length; i++) {
       const weight = parseFloatStrict(args.buf, args.starts[from + i], args.ends[from + i]);
-      if (Number.isNaN(weight)) return replyError(reply, 'ERR weight value is not a float');
+      if (Number.isNaN(weight)) return reply.reject('ERR weight value is not a float', false);
       this.inputs[i].weight = weight;
     }
     this.hasHexadecimalWeight ||= hasHexadecimal(args, from, from + this.inputs.length);
@@ -210,11 +210,6 @@ class Combination implements ElementVisitor {
       if (withScores) reply.double(scores[element]);
     }
   }
-}
-
-function replyError(reply: ReplyWriter, error: string): false {
-  reply.error(error);
-  return false;
 }
 
 const combination = reused(new Combination());

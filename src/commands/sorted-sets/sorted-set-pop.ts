@@ -106,8 +106,7 @@ export class PopRequest {
 }
 
 function syntaxError(reply: ReplyWriter): false {
-  reply.error(ERR.SYNTAX);
-  return false;
+  return reply.reject(ERR.SYNTAX, false);
 }
 
 const request = new PopRequest();

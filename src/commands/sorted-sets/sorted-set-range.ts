@@ -61,8 +61,7 @@ class RangeRequest {
       } else if (this.by === BY.open && args.equalsIgnoreCase(i, 'byscore')) {
         this.by = BY.score;
       } else {
-        reply.error(ERR.SYNTAX);
-        return false;
+        return reply.reject(ERR.SYNTAX, false);
       }
     }
     if (this.by === BY.open) this.by = BY.rank;

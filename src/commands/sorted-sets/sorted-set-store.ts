@@ -28,8 +28,7 @@ export function reserveMembers(ctx: CommandContext, members: number, memberBytes
   const isSmallStep = members <= FEW_MEMBERS && memberBytes <= FEW_BYTES;
   if (isSmallStep && (entry === 0 || encoding !== 0 || sets.small.list.bytes(root) <= FEW_BYTES)) return true;
   if (ctx.reserve(sets.growthBytes(root, encoding, members, memberBytes))) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 /**

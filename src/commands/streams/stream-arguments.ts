@@ -25,8 +25,7 @@ export function streamsOf(ctx: CommandContext): Streams {
 /** Parses a stream ID into `id`. A missing sequence number defaults to 0. Returns false after an error reply. */
 export function idArgument(args: Args, index: number, id: StreamId, reply: ReplyWriter): boolean {
   if (id.parse(args.buf, args.starts[index], args.ends[index], false) === ID_FORM.whole) return true;
-  reply.error(INVALID_ID);
-  return false;
+  return reply.reject(INVALID_ID, false);
 }
 
 /**

@@ -64,8 +64,7 @@ class ClaimOptions {
       } else if (more && args.equalsIgnoreCase(at, 'lastid')) {
         if (!idArgument(args, ++at, lastId, reply)) return false;
       } else {
-        reply.error(`ERR Unrecognized XCLAIM option '${quoted(args, at)}'`);
-        return false;
+        return reply.reject(`ERR Unrecognized XCLAIM option '${quoted(args, at)}'`, false);
       }
     }
     return true;
@@ -82,13 +81,9 @@ class ClaimOptions {
         this.count = longArgument(args, ++at, reply, 'ERR COUNT must be > 0');
         if (Number.isNaN(this.count)) return false;
         if (this.count >= 1 && this.count < MAX_COUNT) continue;
-        reply.error('ERR COUNT must be > 0');
-        return false;
+        return reply.reject('ERR COUNT must be > 0', false);
       }
-      if (!args.equalsIgnoreCase(at, 'justid')) {
-        reply.error(ERR.SYNTAX);
-        return false;
-      }
+      if (!args.equalsIgnoreCase(at, 'justid')) return reply.reject(ERR.SYNTAX, false);
       this.justId = true;
     }
     return true;
@@ -102,16 +97,12 @@ function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: Re
   const { groups } = access.streams;
   const { pending } = groups;
   const refusal = nameLengthError(args, CONSUMER);
-  if (refusal !== null) {
-    reply.error(refusal);
-    return false;
-  }
+  if (refusal !== null) return reply.reject(refusal, false);
   const known = access.consumer(args, CONSUMER);
   const own = known === 0 ? 0 : groups.ownOf(known);
   const bytes = StreamGroups.CREATION_BYTES + args.length(CONSUMER) + pending.growthBytes(entries, access.group, own);
   if (ctx.reserve(bytes)) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 /**

@@ -42,17 +42,17 @@ class DeleteRequest {
         this.references = choice;
       } else if (at + 1 < args.count && args.equalsIgnoreCase(at, 'ids')) {
         this.ids = parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]);
-        if (!(this.ids > 0)) return replyError(reply, 'ERR Number of IDs must be a positive integer');
+        if (!(this.ids > 0)) return reply.reject('ERR Number of IDs must be a positive integer', false);
         this.firstId = at + 2;
         if (this.ids > args.count - this.firstId)
-          return replyError(reply, 'ERR The `numids` parameter must match the number of arguments');
+          return reply.reject('ERR The `numids` parameter must match the number of arguments', false);
         at += 1 + this.ids;
       } else {
-        return replyError(reply, ERR.SYNTAX);
+        return reply.reject(ERR.SYNTAX, false);
       }
     }
     if (this.references === 0) this.references = REFERENCES.keep;
-    return this.firstId !== 0 || replyError(reply, ERR.SYNTAX);
+    return this.firstId !== 0 || reply.reject(ERR.SYNTAX, false);
   }
 
   areIds(args: Args, reply: ReplyWriter): boolean {
@@ -63,11 +63,6 @@ class DeleteRequest {
 }
 
 const request = new DeleteRequest();
-
-function replyError(reply: ReplyWriter, text: string): false {
-  reply.error(text);
-  return false;
-}
 
 function replyMissing(reply: ReplyWriter): void {
   reply.array(request.ids);

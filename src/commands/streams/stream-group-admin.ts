@@ -34,14 +34,10 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
       if (count === null) return null;
       // Accept any negative count in a record. Redis propagates one after its counter has overflowed, and the group's
       // last ID must still be updated.
-      if (count < -1n && !ctx.isRecord) {
-        reply.error('ERR value for ENTRIESREAD must be positive or -1');
-        return null;
-      }
+      if (count < -1n && !ctx.isRecord) return reply.reject('ERR value for ENTRIESREAD must be positive or -1', null);
       entriesRead = count < 0n ? -1n : count;
     } else {
-      reply.error(wrongFormError(args, 'XGROUP'));
-      return null;
+      return reply.reject(wrongFormError(args, 'XGROUP'), null);
     }
   }
   return entriesRead;
@@ -53,13 +49,9 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
  */
 function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: boolean): boolean {
   if (!access.open(ctx, args, KEY, GROUP, true, reply)) return false;
-  if (access.root === 0) {
-    reply.error(NO_KEY);
-    return false;
-  }
+  if (access.root === 0) return reply.reject(NO_KEY, false);
   if (access.group !== 0 || !needsGroup) return true;
-  reply.error(noGroupError(args, KEY, GROUP));
-  return false;
+  return reply.reject(noGroupError(args, KEY, GROUP), false);
 }
 
 /**

@@ -39,8 +39,7 @@ export class GroupAccess {
   require(ctx: CommandContext, args: Args, key: number, name: number, isWrite: boolean, reply: ReplyWriter): boolean {
     if (!this.open(ctx, args, key, name, isWrite, reply)) return false;
     if (this.group !== 0) return true;
-    reply.error(`NOGROUP No such key '${quoted(args, key)}' or consumer group '${quoted(args, name)}'`);
-    return false;
+    return reply.reject(`NOGROUP No such key '${quoted(args, key)}' or consumer group '${quoted(args, name)}'`, false);
   }
 
   /** Returns the consumer named by argument `name`, or 0 if it is absent. */

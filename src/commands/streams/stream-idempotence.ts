@@ -36,10 +36,7 @@ export class IdempotentAdd {
     const last = at + (isAuto ? 1 : 2);
     if (last >= args.count || (!isAuto && !args.equalsIgnoreCase(at, 'idmp'))) return 0;
     const error = this.refusal(args, at, isAuto);
-    if (error !== null) {
-      reply.error(error);
-      return -1;
-    }
+    if (error !== null) return reply.reject(error, -1);
     this.producerAt = at + 1;
     this.idAt = isAuto ? 0 : last;
     return last;

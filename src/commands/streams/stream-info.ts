@@ -69,8 +69,7 @@ function fullCount(args: Args, reply: ReplyWriter): number {
 }
 
 function refuseForm(args: Args, reply: ReplyWriter): number {
-  reply.error(wrongFormError(args, 'XINFO'));
-  return Number.NaN;
+  return reply.reject(wrongFormError(args, 'XINFO'), Number.NaN);
 }
 
 function replyCommon(reply: ReplyWriter, streams: Streams, root: number): void {

@@ -127,14 +127,10 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
  */
 function limitArgument(args: Args, at: number, before: number, max: number, unit: string, reply: ReplyWriter): number {
   const name = args.text(at).toUpperCase();
-  if (before !== 0) {
-    reply.error(`ERR ${name} specified multiple times`);
-    return Number.NaN;
-  }
+  if (before !== 0) return reply.reject(`ERR ${name} specified multiple times`, Number.NaN);
   const value = longArgument(args, at + 1, reply);
   if (Number.isNaN(value) || (value >= 1 && value <= max)) return value;
-  reply.error(`ERR ${name} must be between 1 and ${max} ${unit}`);
-  return Number.NaN;
+  return reply.reject(`ERR ${name} must be between 1 and ${max} ${unit}`, Number.NaN);
 }
 
 export function xcfgset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

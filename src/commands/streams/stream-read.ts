@@ -79,8 +79,10 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
     return true;
   }
   if (!isCharacterArgument(args, at, '>')) return idArgument(args, at, after[i], reply);
-  reply.error('ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.');
-  return false;
+  return reply.reject(
+    'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+    false,
+  );
 }
 
 /** Replies with each stream's entries after its ID in `after`. Returns false, without a reply, if there are none. */

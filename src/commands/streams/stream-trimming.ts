@@ -66,7 +66,7 @@ export class StreamTrimming {
       } else if (more && args.equalsIgnoreCase(at, 'limit')) {
         this.limit = longArgument(args, ++at, reply);
         if (Number.isNaN(this.limit)) return -1;
-        if (this.limit < 0) return replyError(reply, 'ERR The LIMIT argument must be >= 0.');
+        if (this.limit < 0) return reply.reject('ERR The LIMIT argument must be >= 0.', -1);
         this.limitGiven = true;
       } else if (isAdd && args.equalsIgnoreCase(at, 'nomkstream')) {
         this.onlyPresent = true;
@@ -77,18 +77,18 @@ export class StreamTrimming {
         if (option < 0) return -1;
         if (option === 0) {
           this.idForm = this.id.parse(args.buf, args.starts[at], args.ends[at], false);
-          if (this.idForm === ID_FORM.none) return replyError(reply, INVALID_ID);
+          if (this.idForm === ID_FORM.none) return reply.reject(INVALID_ID, -1);
           break;
         }
         at = option;
       } else {
-        return replyError(reply, ERR.SYNTAX);
+        return reply.reject(ERR.SYNTAX, -1);
       }
     }
     // IDMP requires an auto-generated ID, except in a record: Redis 8 journals a new idempotent entry with its explicit
     // ID.
     if (this.idempotent.producerAt !== 0 && this.idForm !== ID_FORM.none && !ctx.isRecord)
-      return replyError(reply, 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
+      return reply.reject('ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs', -1);
     if (ctx.isRecord) {
       // Ignore LIMIT in a record. Redis propagates the exact trim threshold, but leaves the now irrelevant LIMIT in the
       // command.
@@ -100,7 +100,7 @@ export class StreamTrimming {
 
   private parseStrategy(args: Args, at: number, reply: ReplyWriter): number {
     if (this.strategy !== TRIM.none)
-      return replyError(reply, 'ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
+      return reply.reject('ERR syntax error, MAXLEN and MINID options at the same time are not compatible', -1);
     this.strategy = args.equalsIgnoreCase(at, 'maxlen') ? TRIM.maxLength : TRIM.minId;
     at++;
     this.approximate = at + 1 < args.count && isCharacterArgument(args, at, '~');
@@ -108,7 +108,7 @@ export class StreamTrimming {
     if (this.strategy === TRIM.minId) return idArgument(args, at, this.minId, reply) ? at : -1;
     this.maxLength = longArgument(args, at, reply);
     if (Number.isNaN(this.maxLength)) return -1;
-    return this.maxLength < 0 ? replyError(reply, 'ERR The MAXLEN argument must be >= 0.') : at;
+    return this.maxLength < 0 ? reply.reject('ERR The MAXLEN argument must be >= 0.', -1) : at;
   }
 
   private areConsistent(isAdd: boolean, reply: ReplyWriter): boolean {
@@ -121,8 +121,7 @@ export class StreamTrimming {
       return false;
     }
     if (!this.limitGiven || this.approximate) return true;
-    reply.error('ERR syntax error, LIMIT cannot be used without the special ~ option');
-    return false;
+    return reply.reject('ERR syntax error, LIMIT cannot be used without the special ~ option', false);
   }
 
   /** True if the trim must examine each entry individually, which DELREF and ACKED require. */
@@ -195,9 +194,4 @@ export class StreamTrimming {
     effectIds(ctx, args, streams, 0, selective.holes);
     groupReferences.recordDropped();
   }
-}
-
-function replyError(reply: ReplyWriter, errorText: string): number {
-  reply.error(errorText);
-  return -1;
 }

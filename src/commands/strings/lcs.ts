@@ -36,13 +36,11 @@ function readOptions(args: Args, reply: ReplyWriter): boolean {
       options.minMatchBytes = longArgument(args, ++i, reply);
       if (Number.isNaN(options.minMatchBytes)) return false;
     } else {
-      reply.error(ERR.SYNTAX);
-      return false;
+      return reply.reject(ERR.SYNTAX, false);
     }
   }
   if (!options.wantsLength || !options.wantsIndexes) return true;
-  reply.error(LEN_AND_IDX);
-  return false;
+  return reply.reject(LEN_AND_IDX, false);
 }
 
 /** Returns the string at key argument `arg`: an empty one if the key is absent, and null if it has another type. */

@@ -20,8 +20,7 @@ const FOR_EQUAL = OPTION.ifeq | OPTION.ifdeq;
  */
 export function isComparable(args: Args, arg: number, bits: number, reply: ReplyWriter): boolean {
   if ((bits & BY_DIGEST) === 0 || args.length(arg) === DIGEST_DIGITS) return true;
-  reply.error('ERR must be exactly 16 hexadecimal characters');
-  return false;
+  return reply.reject('ERR must be exactly 16 hexadecimal characters', false);
 }
 
 /**

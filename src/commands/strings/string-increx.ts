@@ -120,10 +120,8 @@ function readOptions(args: Args, reply: ReplyWriter): boolean {
   for (let i = 2; i < args.count; i++) {
     const word = WORDS.find((one) => args.equalsIgnoreCase(i, one));
     const isBare = word !== undefined && BARE.includes(word);
-    if (word === undefined || isExcluded(word) || (!isBare && ++i === args.count)) {
-      reply.error(ERR.SYNTAX);
-      return false;
-    }
+    if (word === undefined || isExcluded(word) || (!isBare && ++i === args.count))
+      return reply.reject(ERR.SYNTAX, false);
     given[word] = i;
     if (word === 'byint' && operand(args, i, 0n, 'Increment', INTEGERS, reply) === null) return false;
     if (word === 'byfloat' && operand(args, i, LONG_DOUBLE_ZERO, 'Increment', LONG_DOUBLES, reply) === null)
@@ -144,10 +142,7 @@ function isExcluded(word: Word): boolean {
 function newExpiry(ctx: CommandContext, args: Args, reply: ReplyWriter): number {
   if (given.persist !== 0) return NO_EXPIRY;
   const at = given.ex || given.px || given.exat || given.pxat;
-  if (at === 0 && given.enx !== 0) {
-    reply.error('ERR ENX flag requires an expiration');
-    return Number.NaN;
-  }
+  if (at === 0 && given.enx !== 0) return reply.reject('ERR ENX flag requires an expiration', Number.NaN);
   if (at === 0) return KEEP_EXPIRY;
   const unitMs = given.ex !== 0 || given.exat !== 0 ? 1000 : 1;
   const baseMs = given.ex !== 0 || given.px !== 0 ? ctx.nowMs : 0;

@@ -31,8 +31,7 @@ export function mget(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 /** Checks that the arguments form complete key-value pairs. Returns false after an error reply. */
 function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boolean {
   if ((args.count & 1) === 1) return true;
-  reply.error(`ERR wrong number of arguments for '${commandName}' command`);
-  return false;
+  return reply.reject(`ERR wrong number of arguments for '${commandName}' command`, false);
 }
 
 /**
@@ -53,8 +52,7 @@ export function reserveForPairs(
   }
   for (let shard = 0; shard < needed.length; shard++) {
     if (needed[shard] === 0 || ctx.spaceOf(shard).reserve(needed[shard] + TABLE_SLACK_BYTES)) continue;
-    reply.error(ERR.OOM);
-    return false;
+    return reply.reject(ERR.OOM, false);
   }
   return true;
 }

@@ -146,13 +146,8 @@ export function expiryArgument(
   const expiry = given * unitMs + baseMs;
   if (given > 0 && Number.isSafeInteger(expiry)) return expiry;
   const exact = parseInt64(args.buf, args.starts[index], args.ends[index]);
-  if (exact === null) {
-    reply.error(ERR.NOT_INTEGER);
-    return Number.NaN;
-  }
-  if (exact <= 0n || exact * BigInt(unitMs) > MAX_INT64 - BigInt(baseMs)) {
-    reply.error(invalidExpireTime(commandName));
-    return Number.NaN;
-  }
+  if (exact === null) return reply.reject(ERR.NOT_INTEGER, Number.NaN);
+  if (exact <= 0n || exact * BigInt(unitMs) > MAX_INT64 - BigInt(baseMs))
+    return reply.reject(invalidExpireTime(commandName), Number.NaN);
   return Number.MAX_SAFE_INTEGER;
 }

@@ -20,8 +20,7 @@ const GROWTH_SLACK_BYTES = 3 * 1024 * 1024;
 /** Returns true if `h` is absent (0) or a string, or false after a WRONGTYPE reply. */
 export function isStringOrAbsent(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
   if (h === 0 || ks.typeOf(h) === TYPE_STRING) return true;
-  reply.error(ERR.WRONGTYPE);
-  return false;
+  return reply.reject(ERR.WRONGTYPE, false);
 }
 
 /** Returns true if the string `h` equals argument `arg`. */
@@ -145,8 +144,7 @@ export function effectBytes(
 /** Checks that `valueBytes` does not exceed the maximum string length. Returns false after an error reply. */
 export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= ctx.maxBulkBytes) return true;
-  reply.error(ERR.STRING_TOO_LONG);
-  return false;
+  return reply.reject(ERR.STRING_TOO_LONG, false);
 }
 
 /**
@@ -157,8 +155,7 @@ export function reserveFor(ctx: CommandContext, valueBytes: number, reply: Reply
   if (valueBytes <= SMALL_GROWTH_BYTES) return true;
   ctx.budget.checkValue(ctx.ks, valueBytes);
   if (ctx.reserve(valueBytes + GROWTH_SLACK_BYTES)) return true;
-  reply.error(ERR.OOM);
-  return false;
+  return reply.reject(ERR.OOM, false);
 }
 
 /**

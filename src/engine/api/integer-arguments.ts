@@ -58,8 +58,7 @@ export function databaseArgument(args: Args, index: number, databases: number, r
   const db = int32Argument(args, index, reply);
   if (Number.isNaN(db)) return db;
   if (db >= 0 && db < databases) return db;
-  reply.error(ERR.DB_INDEX);
-  return Number.NaN;
+  return reply.reject(ERR.DB_INDEX, Number.NaN);
 }
 
 /**

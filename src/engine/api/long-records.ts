@@ -53,8 +53,7 @@ export function reservePayloadRecord(
   const payloadBytes = bytes + count * ELEMENT_BYTES;
   if (payloadBytes <= MAX_RECORD_BYTES || (ctx.allowsParts && !(records.isStreaming && records.stream!.wants())))
     return reserve(ctx, records, ks, payloadBytes, 1, reply);
-  reply.error(RECORD_TOO_LONG);
-  return false;
+  return reply.reject(RECORD_TOO_LONG, false);
 }
 
 function reserve(

@@ -32,8 +32,7 @@ export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): numbe
   else if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) errorText = ERR.SYNTAX;
   else if (args.count === 4 && Math.abs(count) > MAX_PAIRS) errorText = ERR.OUT_OF_RANGE;
   if (errorText === null) return count;
-  reply.error(errorText);
-  return Number.NaN;
+  return reply.reject(errorText, Number.NaN);
 }
 
 /** Returns a random whole number from 0 to n - 1. */

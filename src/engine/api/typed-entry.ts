@@ -11,14 +11,12 @@ import { ERR } from './errors.ts';
 export function typedRead(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   const h = (ctx.entry = ctx.findRead(arg));
   if (h === 0 || ctx.ks.typeOf(h) === type) return true;
-  reply.error(ERR.WRONGTYPE);
-  return false;
+  return reply.reject(ERR.WRONGTYPE, false);
 }
 
 /** Works like typedRead for commands that write. */
 export function typedWrite(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   const h = (ctx.entry = ctx.findWrite(arg));
   if (h === 0 || ctx.ks.typeOf(h) === type) return true;
-  reply.error(ERR.WRONGTYPE);
-  return false;
+  return reply.reject(ERR.WRONGTYPE, false);
 }

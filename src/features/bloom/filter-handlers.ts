@@ -52,18 +52,12 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
   const filters = filtersOf(ks);
   const found = foundRoot(ctx);
   const shape = found === 0 ? newShape : filters.shape(found);
-  if (shape === null) {
-    reply.error(NOT_FOUND);
-    return 0;
-  }
+  if (shape === null) return reply.reject(NOT_FOUND, 0);
   // Check the filter's full size: pages are allocated lazily, but a few thousand items touch all of them.
   const { bytes } = extentFor(shape, count + (found === 0 ? 0 : filters.count(found)));
   if (bytes >= MIN_REFUSED_VALUE_BYTES) ctx.budget.checkValue(ks, bytes);
   const keyBytes = args.length(1) + SLACK_BYTES;
-  if (!ks.reserve(filters.growthBytes(found, shape, count) + keyBytes, keyBytes)) {
-    reply.error(ERR.OOM);
-    return 0;
-  }
+  if (!ks.reserve(filters.growthBytes(found, shape, count) + keyBytes, keyBytes)) return reply.reject(ERR.OOM, 0);
   return found !== 0 ? found : createFilter(ctx, shape, 0);
 }
 

@@ -60,8 +60,7 @@ function failoverOptions(args: Args, reply: ReplyWriter): FailoverOptions | null
 }
 
 function fail(reply: ReplyWriter, error: string): null {
-  reply.error(error);
-  return null;
+  return reply.reject(error, null);
 }
 
 export function failover(session: Session, args: Args, reply: ReplyWriter): void {

@@ -44,8 +44,7 @@ export function waitaofOptions(session: Session, args: Args, reply: ReplyWriter)
 }
 
 function reject(reply: ReplyWriter, error: string): null {
-  reply.error(error);
-  return null;
+  return reply.reject(error, null);
 }
 
 export function wait(session: Session, args: Args, reply: ReplyWriter): void {
