@@ -165,7 +165,7 @@ export class ExactlyOnceSender {
     const replies = yield* this.exchange(bytes, request.frames + 1);
     if (replies === null) return this.connection!.receivedGoaway ? null : yield* this.recover(request, head, bytes);
     // Compare the whole message, not only the code: a script may write and then return its own NOSESSION error, and
-    // must not run again.
+    // must not run again. The wording is therefore part of the protocol between processes, and must not change.
     if (errorText(replies.at(-1)!) !== NO_SESSION) return replies;
     this.hasSession = false;
     if (request.watching === 'checks' && this.watch === 'held') this.watch = 'lost';
