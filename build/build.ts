@@ -13,7 +13,7 @@ import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { bundleLibraryFiles } from './build-library.ts';
 import { licenses } from './build-licenses.ts';
 import { declarations } from './build-types.ts';
-import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
+import { BUILTINS_AT_RUN_TIME, INLINE_HANDLES, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 /**
@@ -84,7 +84,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     transform: { target: TARGET },
     optimization: OPTIMIZATION,
     external: Object.keys(dependencies),
-    plugins: [BUILTINS_AT_RUN_TIME, withoutOtherThreads(entries[0])],
+    plugins: [BUILTINS_AT_RUN_TIME, INLINE_HANDLES, withoutOtherThreads(entries[0])],
   });
   const { output } = await build.generate({
     format: 'esm',

@@ -1,5 +1,7 @@
 /** Bundler options shared by the server bundle (build.ts) and the library bundle (build-library.ts). */
+import { join } from 'node:path';
 import type { InputOptions, OutputOptions, Plugin } from 'rolldown';
+import { inlineFunctions } from './inline-functions.ts';
 
 /** The oldest Node.js version that package.json declares as supported. */
 export const TARGET = 'node22.12';
@@ -9,6 +11,9 @@ export const TARGET = 'node22.12';
  * immediate operand. Each pass resolves one more level of constants that are derived from other constants.
  */
 export const OPTIMIZATION: InputOptions['optimization'] = { inlineConst: { mode: 'all', pass: 4 } };
+
+/** Plugin that inlines the arithmetic of handles, which is part of every access to a block. */
+export const INLINE_HANDLES = inlineFunctions(join(import.meta.dirname, '../native-free-shm/memory/handle.ts'));
 
 /**
  * Returns the minifier options. Function and class names are preserved, so that stack traces are readable without a

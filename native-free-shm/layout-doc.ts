@@ -10,13 +10,12 @@ import {
   COUNTER_FIELDS,
   FREE_BLOCK_FIELDS,
   type LayoutField,
-  OFFSET_MASK,
   PAGE_FIELDS,
   PAGE_WORDS,
   SEGMENT_LEAD_BYTES,
-  SEGMENT_SHIFT,
   SLAB_BYTES,
 } from './memory/arena-layout.ts';
+import { segmentOf, wordIndex } from './memory/handle.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
 import { HEAP_ROOT_FIELDS } from './tables/expiry-heap.ts';
 import { HalfSipHash } from './tables/half-siphash.ts';
@@ -66,7 +65,7 @@ function indexBudget(): { mean: number; max: number } {
     key.writeInt32LE(count);
     const entry = arena.allocate(ENTRY_HEADER_BYTES);
     const value = hash.hash(key, 0, 4);
-    arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2] = value;
+    arena.i32[segmentOf(entry)][wordIndex(entry)] = value;
     hashTable.insert(root, value, entry);
     if (count <= LEVEL_START) continue;
     const bytes = hashTable.bytes(root) / count;

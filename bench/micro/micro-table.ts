@@ -10,7 +10,7 @@
 
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
 import { Arena, createArenaMemory } from '../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../native-free-shm/memory/handle.ts';
 import { ExpiryHeap } from '../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../native-free-shm/tables/hash-table.ts';
@@ -53,13 +53,13 @@ function best(name: string, operations: number, run: () => number, note = ''): v
 
 function newEntry(i: number): number {
   const handle = arena.allocate(16 + KEY_BYTES + valueBytes);
-  const words = arena.i32[handle >>> SEGMENT_SHIFT];
-  const at = (handle & OFFSET_MASK) << 2;
+  const words = arena.i32[segmentOf(handle)];
+  const at = wordIndex(handle);
   words[at] = hashes[i];
   words[at + 1] = KEY_BYTES;
   words[at + 2] = valueBytes;
   words[at + 3] = 0;
-  copyInto(arena.buf[handle >>> SEGMENT_SHIFT], (at << 2) + 16, text, keyStart(i), KEY_BYTES);
+  copyInto(arena.buf[segmentOf(handle)], (at << 2) + 16, text, keyStart(i), KEY_BYTES);
   return handle;
 }
 

@@ -1,9 +1,6 @@
 /**
  * Offsets and bit fields in the shared memory of pools and arenas. layout-doc.ts prints the tables into
- * docs/internals/memory-layout.md.
- *
- *   handle (int32)   | segment: 6 bits | 16-byte granule inside the segment: 26 bits |      0 = null
- *   page number      handle >>> 8                                                            4 KiB pages, 24 bits
+ * docs/internals/memory-layout.md. The bits of a handle are in handle.ts.
  *
  *   arena memory     control area: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
  *   pool memory      control words; segments of at most 1 GiB, each with its own section of the page table, which
@@ -19,15 +16,6 @@ export interface LayoutField {
   text: string;
 }
 
-/** `handle >>> SEGMENT_SHIFT` is the segment of a handle. */
-export const SEGMENT_SHIFT = 26;
-/**
- * `handle & OFFSET_MASK` is the block's offset in its segment, in 16-byte granules. Shift it by `<< 2` for a word
- * index, or by `<< 4` for a byte offset.
- */
-export const OFFSET_MASK = 0x3ffffff;
-/** `handle >>> PAGE_SHIFT` is the pool-wide number of the page that contains the block. */
-export const PAGE_SHIFT = 8;
 /** `page >>> PAGE_SEGMENT_SHIFT` is the segment of a page, and `page & PAGE_INDEX_MASK` its index there. */
 export const PAGE_SEGMENT_SHIFT = 18;
 export const PAGE_INDEX_MASK = 0x3ffff;

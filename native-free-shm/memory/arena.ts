@@ -41,7 +41,6 @@ import {
   KIND_RUN,
   KIND_SET_ASIDE,
   KIND_SLAB,
-  OFFSET_MASK,
   PAGE_BYTES,
   PAGE_FREE_HEAD,
   PAGE_INDEX_MASK,
@@ -51,17 +50,16 @@ import {
   PAGE_PINS,
   PAGE_PREV,
   PAGE_SEGMENT_SHIFT,
-  PAGE_SHIFT,
   PAGE2_BUMP,
   PAGE2_LIVE,
   PAGE2_OWNER,
   PAGES_PER_SEGMENT,
   RUN_PAGES_SHIFT,
-  SEGMENT_SHIFT,
   SLAB_CLASS_SHIFT,
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
+import { byteIndex, pageHandle, pageOf, segmentOf, wordIndex } from './handle.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
 import type { PageTable } from './segment-views.ts';
@@ -243,15 +241,15 @@ export class Arena {
     const free = table[at + PAGE_FREE_HEAD];
     let handle: number;
     if (free !== 0) {
-      handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
-      const words = this.i32[handle >>> SEGMENT_SHIFT];
-      const word = (handle & OFFSET_MASK) << 2;
+      handle = (pageHandle(slab) + free - 1) | 0;
+      const words = this.i32[segmentOf(handle)];
+      const word = wordIndex(handle);
       table[at + PAGE_FREE_HEAD] = words[word];
       words[word + 1] = 0;
     } else {
       const granule = table[at + PAGE2_BUMP];
       table[at + PAGE2_BUMP] = granule + CLASS_GRANULES[sizeClass];
-      handle = ((slab << PAGE_SHIFT) + granule) | 0;
+      handle = (pageHandle(slab) + granule) | 0;
     }
     if (++table[at + PAGE2_LIVE] === CLASS_BLOCKS[sizeClass]) this.unlinkSlab(slab, sizeClass);
     this.count(CLASS_BYTES[sizeClass], 1);
@@ -263,8 +261,8 @@ export class Arena {
   /** Allocates a block like `allocate`, and fills it with zeros. */
   allocateZeroed(bytes: number): number {
     const handle = this.allocate(bytes);
-    const start = (handle & OFFSET_MASK) << 4;
-    this.buf[handle >>> SEGMENT_SHIFT].fill(0, start, start + this.blockBytes(handle));
+    const start = byteIndex(handle);
+    this.buf[segmentOf(handle)].fill(0, start, start + this.blockBytes(handle));
     return handle;
   }
 
@@ -273,9 +271,9 @@ export class Arena {
     this.mustBeWritable();
     if (this.accounts !== null) this.accounts[this.account] -= this.blockBytes(handle);
     if (this.ctl[CTL_CAPTURE] !== 0) {
-      const start = (handle & OFFSET_MASK) << 4;
+      const start = byteIndex(handle);
       this.mutations++;
-      if (this.sink().releasing(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle))) return;
+      if (this.sink().releasing(handle, this.buf[segmentOf(handle)], start, this.blockBytes(handle))) return;
     }
     this.releaseHeld(handle);
   }
@@ -285,8 +283,8 @@ export class Arena {
    * accounts.
    */
   releaseHeld(handle: number): void {
-    const table = this.tableParts[handle >>> SEGMENT_SHIFT];
-    const page = handle >>> PAGE_SHIFT;
+    const table = this.tableParts[segmentOf(handle)];
+    const page = pageOf(handle);
     const meta = table[(page & PAGE_INDEX_MASK) << 2];
     if ((meta & KIND_MASK) !== KIND_SLAB) {
       this.releaseRun(handle, meta);
@@ -295,9 +293,9 @@ export class Arena {
     const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
     const sizeClass = meta >>> SLAB_CLASS_SHIFT;
     const at = (slab & PAGE_INDEX_MASK) << 2;
-    const granule = (handle - (slab << PAGE_SHIFT)) | 0;
-    const words = this.i32[handle >>> SEGMENT_SHIFT];
-    const word = (handle & OFFSET_MASK) << 2;
+    const granule = (handle - pageHandle(slab)) | 0;
+    const words = this.i32[segmentOf(handle)];
+    const word = wordIndex(handle);
     if (granule % CLASS_GRANULES[sizeClass] !== 0 || granule >= table[at + PAGE2_BUMP]) throw notLive(handle);
     if (words[word + 1] === (FREE_MAGIC ^ handle) && this.inFreeList(slab, granule)) throw notLive(handle);
     words[word] = table[at + PAGE_FREE_HEAD];
@@ -311,7 +309,7 @@ export class Arena {
 
   /** Returns the usable bytes of a live block. */
   blockBytes(handle: number): number {
-    const meta = this.tableParts[handle >>> SEGMENT_SHIFT][((handle >>> PAGE_SHIFT) & PAGE_INDEX_MASK) << 2];
+    const meta = this.tableParts[segmentOf(handle)][(pageOf(handle) & PAGE_INDEX_MASK) << 2];
     if ((meta & KIND_MASK) === KIND_SLAB) return CLASS_BYTES[meta >>> SLAB_CLASS_SHIFT];
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
     return (meta >>> RUN_PAGES_SHIFT) * PAGE_BYTES;
@@ -333,7 +331,7 @@ export class Arena {
    * the only ones that can be pinned, are never relocated.
    */
   isInSparseSlab(handle: number): boolean {
-    const page = handle >>> PAGE_SHIFT;
+    const page = pageOf(handle);
     const meta = this.table.get(page, PAGE_META);
     if ((meta & KIND_MASK) !== KIND_SLAB) return false;
     const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
@@ -360,8 +358,8 @@ export class Arena {
 
   /** Returns a view of the first `bytes` bytes of a block. Used to fill a block from `allocatePrivate`. */
   bytesOf(handle: number, bytes: number): Buffer {
-    const start = (handle & OFFSET_MASK) << 4;
-    return this.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
+    const start = byteIndex(handle);
+    return this.buf[segmentOf(handle)].subarray(start, start + bytes);
   }
 
   /**
@@ -379,7 +377,7 @@ export class Arena {
    * increment `mutations`.
    */
   pin(handle: number): void {
-    if ((this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) !== KIND_RUN)
+    if ((this.table.get(pageOf(handle), PAGE_META) & KIND_MASK) !== KIND_RUN)
       throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
@@ -391,9 +389,7 @@ export class Arena {
 
   /** Returns true if the block is pinned. The caller must then modify a copy, not the block itself. */
   isPinned(handle: number): boolean {
-    return (
-      (this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0
-    );
+    return (this.table.get(pageOf(handle), PAGE_META) & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
   }
 
   /**
@@ -406,7 +402,7 @@ export class Arena {
     let freed = false;
     for (let handle = this.pinned.firstUnpinned(max); handle !== 0; handle = this.pinned.firstUnpinned(max)) {
       this.pinned.removeOrphan(handle);
-      this.freeRun(handle, this.table.get(handle >>> PAGE_SHIFT, PAGE_META));
+      this.freeRun(handle, this.table.get(pageOf(handle), PAGE_META));
       freed = true;
     }
     this.mutations = mutations;
@@ -491,17 +487,12 @@ export class Arena {
   }
 
   private captureChange(handle: number): void {
-    this.sink().changing(
-      handle,
-      this.buf[handle >>> SEGMENT_SHIFT],
-      (handle & OFFSET_MASK) << 4,
-      this.blockBytes(handle),
-    );
+    this.sink().changing(handle, this.buf[segmentOf(handle)], byteIndex(handle), this.blockBytes(handle));
   }
 
   private captureChangePart(handle: number, offset: number, bytes: number): void {
-    const start = (handle & OFFSET_MASK) << 4;
-    this.sink().changingPart(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle), offset, bytes);
+    const start = byteIndex(handle);
+    this.sink().changingPart(handle, this.buf[segmentOf(handle)], start, this.blockBytes(handle), offset, bytes);
   }
 
   private openSlab(sizeClass: number, bytes: number): number {
@@ -567,8 +558,8 @@ export class Arena {
     let free = this.table.get(slab, PAGE_FREE_HEAD);
     for (let i = 0; free !== 0 && i <= SLAB_GRANULES; i++) {
       if (free === granule + 1) return true;
-      const handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
-      free = this.i32[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 2];
+      const handle = (pageHandle(slab) + free - 1) | 0;
+      free = this.i32[segmentOf(handle)][wordIndex(handle)];
     }
     return false;
   }
@@ -589,14 +580,14 @@ export class Arena {
     this.table.set(page, PAGE_META, KIND_RUN | (pages << RUN_PAGES_SHIFT));
     this.table.set(page, PAGE_PINS, 0);
     this.count(pages * PAGE_BYTES, 1);
-    const handle = page << PAGE_SHIFT;
+    const handle = pageHandle(page);
     if (this.ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
     return handle;
   }
 
   private releaseRun(handle: number, meta: number): void {
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
-    if (this.table.get(handle >>> PAGE_SHIFT, PAGE2_OWNER) !== this.ctl[CTL_OWNER]) throw notLive(handle);
+    if (this.table.get(pageOf(handle), PAGE2_OWNER) !== this.ctl[CTL_OWNER]) throw notLive(handle);
     if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
     this.mutations++;
     this.pinned.addOrphan(handle);
@@ -605,7 +596,7 @@ export class Arena {
   private freeRun(handle: number, meta: number): void {
     const pages = meta >>> RUN_PAGES_SHIFT;
     this.ctl[CTL_USED_PAGES] -= pages;
-    this.pool.give(handle >>> PAGE_SHIFT, pages);
+    this.pool.give(pageOf(handle), pages);
     this.count(-pages * PAGE_BYTES, -1);
   }
 }

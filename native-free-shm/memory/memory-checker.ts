@@ -33,7 +33,6 @@ import {
   KIND_SET_ASIDE,
   KIND_SLAB,
   KIND_TAKEN,
-  OFFSET_MASK,
   PAGE_BYTES,
   PAGE_FREE_HEAD,
   PAGE_NEXT,
@@ -43,13 +42,13 @@ import {
   PAGE2_OWNER,
   PAGES_PER_SEGMENT,
   RUN_PAGES_SHIFT,
-  SEGMENT_SHIFT,
   SLAB_CLASS_SHIFT,
   SLAB_PAGE_MASK,
   SLAB_PAGE_SHIFT,
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { BIN_LOWEST, binOf } from './free-runs.ts';
+import { segmentOf, wordIndex } from './handle.ts';
 import { PagePool, POOL_LISTS } from './page-pool.ts';
 import type { PageTable } from './segment-views.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, CLASS_GRANULES } from './size-classes.ts';
@@ -190,8 +189,8 @@ class Walk {
         fail(page, `invalid free block at granule ${granule}`);
       free.add(granule);
       const handle = (page * GRANULES_PER_PAGE + granule) | 0;
-      const words = this.segments[handle >>> SEGMENT_SHIFT];
-      const at = (handle & OFFSET_MASK) << 2;
+      const words = this.segments[segmentOf(handle)];
+      const at = wordIndex(handle);
       if (words[at + FREE_MARK] !== (FREE_MAGIC ^ handle)) fail(page, `free block at granule ${granule} was written`);
       link = words[at + FREE_NEXT];
     }

@@ -19,7 +19,8 @@
  *              freeing it.
  * Invariant 4: a thread abandons a private block just by unpinning it, because only the pin keeps the block allocated.
  */
-import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';
+import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV } from './arena-layout.ts';
+import { pageHandle, pageOf } from './handle.ts';
 import type { PageTable } from './segment-views.ts';
 
 /** The pins and orphans of one arena. Methods take block handles; `unpin` throws if the block has no pin. */
@@ -33,22 +34,22 @@ export class PinnedBlocks {
   }
 
   pin(handle: number): void {
-    this.table.add(handle >>> PAGE_SHIFT, PAGE_PINS, 1);
+    this.table.add(pageOf(handle), PAGE_PINS, 1);
   }
 
   unpin(handle: number): void {
-    const before = this.table.add(handle >>> PAGE_SHIFT, PAGE_PINS, -1);
+    const before = this.table.add(pageOf(handle), PAGE_PINS, -1);
     if (before <= 0) throw new Error(`arena: block ${handle} was not pinned`);
   }
 
   pins(handle: number): number {
-    return this.table.load(handle >>> PAGE_SHIFT, PAGE_PINS);
+    return this.table.load(pageOf(handle), PAGE_PINS);
   }
 
   /** Adds an unreferenced live run to the orphan list. */
   addOrphan(handle: number): void {
     const { ctl, table } = this;
-    const page = handle >>> PAGE_SHIFT;
+    const page = pageOf(handle);
     const head = ctl[CTL_ORPHANS];
     table.set(page, PAGE_NEXT, head);
     table.set(page, PAGE_PREV, 0);
@@ -58,7 +59,7 @@ export class PinnedBlocks {
 
   removeOrphan(handle: number): void {
     const { ctl, table } = this;
-    const page = handle >>> PAGE_SHIFT;
+    const page = pageOf(handle);
     const next = table.get(page, PAGE_NEXT);
     const previous = table.get(page, PAGE_PREV);
     if (next !== 0) table.set(next, PAGE_PREV, previous);
@@ -72,7 +73,7 @@ export class PinnedBlocks {
     const { ctl, table } = this;
     let checked = 0;
     for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table.get(page, PAGE_NEXT)) {
-      if (this.pins(page << PAGE_SHIFT) === 0) return page << PAGE_SHIFT;
+      if (this.pins(pageHandle(page)) === 0) return pageHandle(page);
       checked++;
     }
     return 0;

@@ -7,7 +7,8 @@
  * Reading an existing element costs the same as in any array. But once a call site has hit the getter, V8 compiles it
  * to a load that is ten times slower, so latches and locks call `PagePool.follow` to create the views in advance.
  */
-import { MAX_SEGMENTS, PAGE_INDEX_MASK, PAGE_SEGMENT_SHIFT, SEGMENT_SHIFT } from './arena-layout.ts';
+import { MAX_SEGMENTS, PAGE_INDEX_MASK, PAGE_SEGMENT_SHIFT } from './arena-layout.ts';
+import { segmentOf } from './handle.ts';
 
 /**
  * The segment views of one type. `length` and iteration cover only the segments whose views this thread has created.
@@ -42,7 +43,7 @@ export class SegmentViews<View> extends Array<View> {
  * view. Never creates views.
  */
 export function guessWords(segments: readonly Int32Array[], handle: number): Int32Array | undefined {
-  const segment = handle >>> SEGMENT_SHIFT;
+  const segment = segmentOf(handle);
   return segment < segments.length ? segments[segment] : undefined;
 }
 

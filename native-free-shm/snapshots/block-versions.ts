@@ -20,7 +20,7 @@
  * Invariant 2: no change waits or fails because of a reader. If memory runs out, readers are aborted, oldest first.
  */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import { MAX_SMALL_BYTES } from '../memory/size-classes.ts';
 import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
@@ -78,24 +78,22 @@ export class BlockVersions implements CaptureSink {
   }
 
   private get(record: number, word: number): number {
-    return this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word];
+    return this.store.i32[segmentOf(record)][wordIndex(record) + word];
   }
 
   private set(record: number, word: number, value: number): void {
-    this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word] = value;
+    this.store.i32[segmentOf(record)][wordIndex(record) + word] = value;
   }
 
   /** Returns the epoch of a record, or 0 if `record` is 0. */
   private epochOf(record: number): number {
-    return record === 0
-      ? 0
-      : this.store.view[record >>> SEGMENT_SHIFT].getFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, true);
+    return record === 0 ? 0 : this.store.view[segmentOf(record)].getFloat64(byteIndex(record) + EPOCH_BYTE, true);
   }
 
   private newRecord(epoch: number): number {
     const record = this.store.allocate(RECORD_BYTES);
     for (let word = 0; word < RECORD_BYTES / 4; word++) this.set(record, word, 0);
-    this.store.view[record >>> SEGMENT_SHIFT].setFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, epoch, true);
+    this.store.view[segmentOf(record)].setFloat64(byteIndex(record) + EPOCH_BYTE, epoch, true);
     return record;
   }
 
@@ -293,9 +291,7 @@ export class BlockVersions implements CaptureSink {
   private releaseHeld(handle: number, bytes: number): void {
     const { file, live } = this;
     file.countHeldByOthers(-bytes);
-    const isKept =
-      file.isCapturing &&
-      file.releasing(handle, live.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, bytes);
+    const isKept = file.isCapturing && file.releasing(handle, live.buf[segmentOf(handle)], byteIndex(handle), bytes);
     if (!isKept) live.releaseHeld(handle);
   }
 
@@ -303,7 +299,7 @@ export class BlockVersions implements CaptureSink {
     const version = this.add(handle, BLOCK, bytes);
     if (version === 0) return;
     const copy = this.store.allocate(bytes);
-    buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
+    buf.copy(this.store.buf[segmentOf(copy)], byteIndex(copy), start, start + bytes);
     this.set(version, VERSION.copy, copy);
   }
 
@@ -361,10 +357,10 @@ export class VersionView extends BlockView {
     const copy = this.versions.copyOf(handle, this.epoch);
     const arena = copy === 0 ? this.versions.live : this.versions.store;
     const at = copy === 0 ? handle : copy;
-    this.buf = arena.buf[at >>> SEGMENT_SHIFT];
-    this.view = arena.view[at >>> SEGMENT_SHIFT];
-    this.i32 = arena.i32[at >>> SEGMENT_SHIFT];
-    this.byte = (at & OFFSET_MASK) << 4;
+    this.buf = arena.buf[segmentOf(at)];
+    this.view = arena.view[segmentOf(at)];
+    this.i32 = arena.i32[segmentOf(at)];
+    this.byte = byteIndex(at);
     this.bytes = arena.blockBytes(at);
   }
 

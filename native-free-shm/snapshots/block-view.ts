@@ -3,7 +3,7 @@
  * written against BlockView works with both.
  */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../memory/handle.ts';
 
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
@@ -35,11 +35,11 @@ export class LiveView extends BlockView {
   }
 
   open(handle: number): void {
-    const segment = handle >>> SEGMENT_SHIFT;
+    const segment = segmentOf(handle);
     this.buf = this.arena.buf[segment];
     this.view = this.arena.view[segment];
     this.i32 = this.arena.i32[segment];
-    this.byte = (handle & OFFSET_MASK) << 4;
+    this.byte = byteIndex(handle);
   }
 
   another(): BlockView {

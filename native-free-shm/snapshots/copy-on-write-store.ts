@@ -16,7 +16,7 @@
  * Invariant 2: an entry with a copy or with HELD remains until the snapshot is cleared, even if the handle is reused.
  */
 import { Arena, ArenaFullError, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { PoolMemory } from '../memory/page-pool.ts';
 import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
@@ -166,8 +166,8 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   private readonly releaseEntry = (entry: number): void => {
-    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.store.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + 1] & HELD) !== 0) {
       this.counts[0] -= this.live.blockBytes(i32[w + 3]);
       this.live.releaseHeld(i32[w + 3]);
@@ -203,13 +203,13 @@ export class CopyOnWriteStore implements CaptureSink {
   /** Returns the store handle of the block's copy, or 0 if the live block still has its old contents. */
   copyOf(handle: number): number {
     const entry = this.entryOf(handle);
-    return entry === 0 ? 0 : this.store.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 2];
+    return entry === 0 ? 0 : this.store.i32[segmentOf(entry)][wordIndex(entry) + 2];
   }
 
   private addEntry(handle: number, flags: number, copy: number): void {
     const entry = this.store.allocate(ENTRY_BYTES);
-    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.store.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     const hash = hashOfHandle(handle);
     i32[w] = hash;
     i32[w + 1] = KEY_BYTES | flags;
@@ -229,7 +229,7 @@ export class CopyOnWriteStore implements CaptureSink {
   changing(handle: number, buf: Buffer, start: number, bytes: number): void {
     if (this.entryOf(handle) !== 0 || !this.reserve(bytes)) return;
     const copy = this.store.allocate(bytes);
-    buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
+    buf.copy(this.store.buf[segmentOf(copy)], byteIndex(copy), start, start + bytes);
     this.addEntry(handle, 0, copy);
     this.countKept();
   }
@@ -247,8 +247,8 @@ export class CopyOnWriteStore implements CaptureSink {
       this.countKept();
       return true;
     }
-    const i32 = this.store.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.store.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + 1] & HELD) !== 0) throw new Error(`snapshot: block ${handle} is released twice`);
     if (i32[w + 2] === 0) {
       this.table.remove(this.words[0], i32[w], entry);
@@ -298,11 +298,11 @@ export class SnapshotView extends BlockView {
     const copy = this.snapshot.copyOf(handle);
     const arena = copy === 0 ? this.live : this.snapshot.store;
     const at = copy === 0 ? handle : copy;
-    const segment = at >>> SEGMENT_SHIFT;
+    const segment = segmentOf(at);
     this.buf = arena.buf[segment];
     this.view = arena.view[segment];
     this.i32 = arena.i32[segment];
-    this.byte = (at & OFFSET_MASK) << 4;
+    this.byte = byteIndex(at);
   }
 
   another(): BlockView {

@@ -24,7 +24,7 @@
  *              releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { CaptureSink } from './capture.ts';
 
 const FRESH = 1;
@@ -116,13 +116,13 @@ export class UndoLog implements CaptureSink {
   private restore(entry: number): void {
     const handle = this.handles[entry];
     const long = this.longCopies.get(handle);
-    if (long !== undefined) long.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
+    if (long !== undefined) long.copy(this.arena.buf[segmentOf(handle)], byteIndex(handle));
     else this.putBack(entry, this.offsets[entry], this.lengths[entry]);
   }
 
   private putBack(entry: number, offset: number, bytes: number): void {
     const handle = this.handles[entry];
-    this.copies.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
+    this.copies.copy(this.arena.buf[segmentOf(handle)], byteIndex(handle), offset, offset + bytes);
   }
 
   /**
@@ -219,14 +219,14 @@ export class UndoLog implements CaptureSink {
     }
     this.copied = offset + bytes;
     if (bytes > SHORT_BYTES) {
-      const start = (handle & OFFSET_MASK) << 4;
+      const start = byteIndex(handle);
       buf.copy(this.copies, offset, start, start + bytes);
       return offset;
     }
     // Buffer.copy creates views, which cost more than copying a few words.
     const { copyWords } = this;
-    const words = this.arena.i32[handle >>> SEGMENT_SHIFT];
-    const from = (handle & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(handle)];
+    const from = wordIndex(handle);
     const to = offset >>> 2;
     for (let i = (bytes >>> 2) - 1; i >= 0; i--) copyWords[to + i] = words[from + i];
     return offset;

@@ -12,7 +12,7 @@
  *              captures see it like any other change.
  */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { HashTable } from './hash-table.ts';
 import type { OrderedTree } from './ordered-tree.ts';
 
@@ -67,13 +67,8 @@ export class BlockMover {
     }
     const bytes = arena.blockBytes(handle);
     const next = arena.allocate(bytes);
-    const start = (handle & OFFSET_MASK) << 4;
-    arena.buf[handle >>> SEGMENT_SHIFT].copy(
-      arena.buf[next >>> SEGMENT_SHIFT],
-      (next & OFFSET_MASK) << 4,
-      start,
-      start + bytes,
-    );
+    const start = byteIndex(handle);
+    arena.buf[segmentOf(handle)].copy(arena.buf[segmentOf(next)], byteIndex(next), start, start + bytes);
     this.budget -= 1 + Math.floor(bytes / BYTES_PER_COST);
     this.hits++;
     return next;
@@ -94,8 +89,8 @@ export class BlockMover {
    * there is no block.
    */
   moveAt(owner: number, word: number): number {
-    const words = this.arena.i32[owner >>> SEGMENT_SHIFT];
-    const at = ((owner & OFFSET_MASK) << 2) + word;
+    const words = this.arena.i32[segmentOf(owner)];
+    const at = wordIndex(owner) + word;
     const handle = words[at];
     if (handle === 0 || !this.mayChange(owner)) return handle;
     const next = this.move(handle);
@@ -194,8 +189,7 @@ export class BlockMover {
     for (let i = first; i < entries.length; i++) {
       const old = entries[i];
       const entry = old === interrupted ? old : moveEntry(old);
-      if (entry !== old)
-        table.replace(root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
+      if (entry !== old) table.replace(root, this.arena.i32[segmentOf(entry)][wordIndex(entry)], old, entry);
       if (moveContents?.(entry)) {
         this.positions.push(entry);
         return true;

@@ -12,7 +12,7 @@
  */
 
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../memory/handle.ts';
 import type { BlockMover } from './block-mover.ts';
 
 const SLOTS = 12;
@@ -54,24 +54,24 @@ export class BucketChains {
    * page.
    */
   private announceChange(block: number, at: number): void {
-    this.arena.willChangePart(block, (at - ((block & OFFSET_MASK) << 2)) << 2, BUCKET_BYTES);
+    this.arena.willChangePart(block, (at - wordIndex(block)) << 2, BUCKET_BYTES);
   }
 
   clear(page: number, word: number): void {
-    const words = this.segments[page >>> SEGMENT_SHIFT];
-    const at = ((page & OFFSET_MASK) << 2) + word;
+    const words = this.segments[segmentOf(page)];
+    const at = wordIndex(page) + word;
     for (let i = 0; i < BUCKET_WORDS; i++) words[at + i] = 0;
   }
 
   /** Adds an entry. Returns the number of overflow buckets added (0 or 1). */
   add(hash: number, entry: number): number {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
-    let words = this.segments[block >>> SEGMENT_SHIFT];
+    let at = wordIndex(block) + this.homeWord;
+    let words = this.segments[segmentOf(block)];
     while (words[at + NEXT] !== 0) {
       block = words[at + NEXT];
-      at = (block & OFFSET_MASK) << 2;
-      words = this.segments[block >>> SEGMENT_SHIFT];
+      at = wordIndex(block);
+      words = this.segments[segmentOf(block)];
     }
     this.announceChange(block, at);
     const used = this.slotsUsed(words, at);
@@ -81,7 +81,7 @@ export class BucketChains {
     }
     const next = this.arena.allocate(BUCKET_BYTES);
     this.clear(next, 0);
-    this.put(this.segments[next >>> SEGMENT_SHIFT], (next & OFFSET_MASK) << 2, 0, tagOf(hash), entry);
+    this.put(this.segments[segmentOf(next)], wordIndex(next), 0, tagOf(hash), entry);
     words[at + NEXT] = next;
     return 1;
   }
@@ -89,9 +89,9 @@ export class BucketChains {
   /** Replaces `oldEntry` by `newEntry`. */
   exchange(hash: number, oldEntry: number, newEntry: number): void {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
+    let at = wordIndex(block) + this.homeWord;
     for (;;) {
-      const words = this.segments[block >>> SEGMENT_SHIFT];
+      const words = this.segments[segmentOf(block)];
       const slot = this.slotOf(words, at, oldEntry);
       if (slot >= 0) {
         this.announceChange(block, at);
@@ -100,7 +100,7 @@ export class BucketChains {
       }
       block = words[at + NEXT];
       if (block === 0) throw notInTable(hash, oldEntry);
-      at = (block & OFFSET_MASK) << 2;
+      at = wordIndex(block);
     }
   }
 
@@ -110,14 +110,14 @@ export class BucketChains {
    */
   remove(hash: number, entry: number): number {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
-    let words = this.segments[block >>> SEGMENT_SHIFT];
+    let at = wordIndex(block) + this.homeWord;
+    let words = this.segments[segmentOf(block)];
     let slot = this.slotOf(words, at, entry);
     while (slot < 0) {
       block = words[at + NEXT];
       if (block === 0) throw notInTable(hash, entry);
-      at = (block & OFFSET_MASK) << 2;
-      words = this.segments[block >>> SEGMENT_SHIFT];
+      at = wordIndex(block);
+      words = this.segments[segmentOf(block)];
       slot = this.slotOf(words, at, entry);
     }
     let last = block;
@@ -129,8 +129,8 @@ export class BucketChains {
       before = last;
       beforeAt = lastAt;
       last = lastWords[lastAt + NEXT];
-      lastAt = (last & OFFSET_MASK) << 2;
-      lastWords = this.segments[last >>> SEGMENT_SHIFT];
+      lastAt = wordIndex(last);
+      lastWords = this.segments[segmentOf(last)];
     }
     const lastSlot = this.slotsUsed(lastWords, lastAt) - 1;
     this.announceChange(block, at);
@@ -146,50 +146,50 @@ export class BucketChains {
   private unlinkLast(last: number, before: number, beforeAt: number): void {
     if (before === 0) {
       before = this.home;
-      beforeAt = ((before & OFFSET_MASK) << 2) + this.homeWord;
-      while (this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT] !== last) {
-        before = this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT];
-        beforeAt = (before & OFFSET_MASK) << 2;
+      beforeAt = wordIndex(before) + this.homeWord;
+      while (this.segments[segmentOf(before)][beforeAt + NEXT] !== last) {
+        before = this.segments[segmentOf(before)][beforeAt + NEXT];
+        beforeAt = wordIndex(before);
       }
     }
     this.announceChange(before, beforeAt);
-    this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT] = 0;
+    this.segments[segmentOf(before)][beforeAt + NEXT] = 0;
     this.arena.release(last);
   }
 
   /** Returns the number of entries in the chain. */
   length(): number {
-    let words = this.segments[this.home >>> SEGMENT_SHIFT];
-    let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
+    let words = this.segments[segmentOf(this.home)];
+    let at = wordIndex(this.home) + this.homeWord;
     let length = 0;
     for (let next = words[at + NEXT]; next !== 0; next = words[at + NEXT]) {
       length += SLOTS;
-      words = this.segments[next >>> SEGMENT_SHIFT];
-      at = (next & OFFSET_MASK) << 2;
+      words = this.segments[segmentOf(next)];
+      at = wordIndex(next);
     }
     return length + this.slotsUsed(words, at);
   }
 
   /** Returns the entry at `index`, which must exist. */
   entryAt(index: number): number {
-    let words = this.segments[this.home >>> SEGMENT_SHIFT];
-    let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
+    let words = this.segments[segmentOf(this.home)];
+    let at = wordIndex(this.home) + this.homeWord;
     for (; index >= SLOTS; index -= SLOTS) {
       const next = words[at + NEXT];
-      words = this.segments[next >>> SEGMENT_SHIFT];
-      at = (next & OFFSET_MASK) << 2;
+      words = this.segments[segmentOf(next)];
+      at = wordIndex(next);
     }
     return words[at + HANDLES + index];
   }
 
   visit(visit: (entry: number) => void): void {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
+    let at = wordIndex(block) + this.homeWord;
     while (block !== 0) {
-      const words = this.segments[block >>> SEGMENT_SHIFT];
+      const words = this.segments[segmentOf(block)];
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) visit(words[at + HANDLES + slot]);
       block = words[at + NEXT];
-      at = (block & OFFSET_MASK) << 2;
+      at = wordIndex(block);
     }
   }
 
@@ -201,10 +201,10 @@ export class BucketChains {
 
   /** Frees the chain's overflow buckets, but not their entries. */
   releaseOverflows(): void {
-    let next = this.segments[this.home >>> SEGMENT_SHIFT][((this.home & OFFSET_MASK) << 2) + this.homeWord + NEXT];
+    let next = this.segments[segmentOf(this.home)][wordIndex(this.home) + this.homeWord + NEXT];
     while (next !== 0) {
       const block = next;
-      next = this.segments[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + NEXT];
+      next = this.segments[segmentOf(block)][wordIndex(block) + NEXT];
       this.arena.release(block);
     }
   }
@@ -228,9 +228,9 @@ export class BucketChains {
 
   private collect(): void {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
+    let at = wordIndex(block) + this.homeWord;
     for (;;) {
-      const words = this.segments[block >>> SEGMENT_SHIFT];
+      const words = this.segments[segmentOf(block)];
       if (this.entryCount + SLOTS > this.entries.length) this.entries = longer(this.entries);
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) {
         this.entries[this.entryCount++] = words[at + HANDLES + slot];
@@ -239,7 +239,7 @@ export class BucketChains {
       if (block === 0) return;
       if (this.overflowCount === this.overflows.length) this.overflows = longer(this.overflows);
       this.overflows[this.overflowCount++] = block;
-      at = (block & OFFSET_MASK) << 2;
+      at = wordIndex(block);
     }
   }
 
@@ -254,7 +254,7 @@ export class BucketChains {
     let end = this.entryCount;
     while (stay < end) {
       const entry = entries[stay];
-      if ((segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2] & bit) === 0) {
+      if ((segments[segmentOf(entry)][wordIndex(entry)] & bit) === 0) {
         stay++;
       } else {
         entries[stay] = entries[--end];
@@ -275,14 +275,14 @@ export class BucketChains {
   private fill(page: number, word: number, from: number, to: number): void {
     let block = page;
     for (;;) {
-      const words = this.segments[block >>> SEGMENT_SHIFT];
-      const at = ((block & OFFSET_MASK) << 2) + word;
+      const words = this.segments[segmentOf(block)];
+      const at = wordIndex(block) + word;
       const until = Math.min(from + SLOTS, to);
       this.announceChange(block, at);
       this.clear(block, word);
       for (let slot = 0; from < until; slot++, from++) {
         const entry = this.entries[from];
-        const hash = this.segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
+        const hash = this.segments[segmentOf(entry)][wordIndex(entry)];
         this.put(words, at, slot, tagOf(hash), entry);
       }
       if (from === to) return;
@@ -300,10 +300,10 @@ export class BucketChains {
   /** Throws on a broken invariant or an entry in the wrong bucket. Returns the number of entries. */
   check(isHome: (hash: number) => boolean): number {
     let block = this.home;
-    let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
+    let at = wordIndex(block) + this.homeWord;
     let count = 0;
     for (;;) {
-      const words = this.segments[block >>> SEGMENT_SHIFT];
+      const words = this.segments[segmentOf(block)];
       const used = this.slotsUsed(words, at);
       for (let slot = 0; slot < SLOTS; slot++) {
         const entry = words[at + HANDLES + slot];
@@ -313,7 +313,7 @@ export class BucketChains {
           continue;
         }
         if (this.arena.blockBytes(entry) < 16) throw new Error(`entry ${entry} is not a block`);
-        const hash = this.segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
+        const hash = this.segments[segmentOf(entry)][wordIndex(entry)];
         if (tag !== tagOf(hash) || !isHome(hash))
           throw new Error(`bucket in ${block}: entry ${entry} is in the wrong place`);
       }
@@ -323,7 +323,7 @@ export class BucketChains {
       if (used === 0 && block !== this.home) throw new Error(`overflow bucket ${block} is empty`);
       if (next === 0) return count;
       block = next;
-      at = (block & OFFSET_MASK) << 2;
+      at = wordIndex(block);
     }
   }
 

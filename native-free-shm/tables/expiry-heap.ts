@@ -16,7 +16,8 @@
  */
 
 import type { Arena } from '../memory/arena.ts';
-import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { LayoutField } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
 
@@ -64,23 +65,22 @@ export class ExpiryHeap {
   /** Creates an empty heap; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
   }
 
   /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */
   growthBytes(root: number, pushes: number): number {
-    const pages =
-      root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
+    const pages = root === 0 ? 0 : this.arena.i32[segmentOf(root)][wordIndex(root) + DIRECTORY_PAGES];
     return pushes * NODE_BYTES + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES;
   }
 
   /** Adds an entry with an expiry time in unix ms and writes its position into the entry. */
   push(root: number, expiry: number, entry: number): void {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     this.arena.willChange(root);
     const position = r[at + COUNT];
     this.ensureCapacity(r, at, position);
@@ -90,16 +90,16 @@ export class ExpiryHeap {
 
   /** Changes the expiry time of the entry at `position`. */
   update(root: number, position: number, expiry: number): void {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     this.goTo(r, at, position);
     this.replaceNode(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
   }
 
   /** Removes the entry at `position`. */
   remove(root: number, position: number): void {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     const last = r[at + COUNT] - 1;
     if (position < 0 || position > last) throw new Error(`heap ${root}: no position ${position} of ${last + 1}`);
     this.arena.willChange(root);
@@ -115,7 +115,7 @@ export class ExpiryHeap {
 
   /** Records that the entry at `position` has moved to another block. It keeps its expiry time. */
   moved(root: number, position: number, newEntry: number): void {
-    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
     this.put(position, this.expiries[this.expiryAt], newEntry);
   }
 
@@ -126,13 +126,13 @@ export class ExpiryHeap {
 
   /** Returns the position of an entry that is in a heap. */
   positionOf(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + this.backWord];
   }
 
   /** Returns the earliest expiry time, or Infinity if the heap is empty. */
   firstExpiry(root: number): number {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     if (r[at + COUNT] === 0) return Number.POSITIVE_INFINITY;
     this.goTo(r, at, 0);
     return this.expiries[this.expiryAt];
@@ -140,8 +140,8 @@ export class ExpiryHeap {
 
   /** Returns the entry with the earliest expiry time, or 0 if the heap is empty. */
   firstEntry(root: number): number {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     if (r[at + COUNT] === 0) return 0;
     this.goTo(r, at, 0);
     return this.handles[this.handleAt];
@@ -149,18 +149,18 @@ export class ExpiryHeap {
 
   /** Returns the expiry time at a position below count, for sampling. Positions are ordered only by invariant 1. */
   expiryAtPosition(root: number, position: number): number {
-    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
     return this.expiries[this.expiryAt];
   }
 
   /** Returns the entry at a position below count. */
   entryAtPosition(root: number, position: number): number {
-    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
     return this.handles[this.handleAt];
   }
 
   count(root: number): number {
-    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
   /**
@@ -168,8 +168,8 @@ export class ExpiryHeap {
    * the latch.
    */
   bytes(root: number): number {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     const pages = r[at + PAGES];
     if (pages === 0) return ROOT_BYTES;
     const directoryBytes = r[at + DIRECTORY_PAGES] === 0 ? 0 : blockBytesFor(r[at + DIRECTORY_PAGES] * 4);
@@ -179,8 +179,8 @@ export class ExpiryHeap {
   /** Frees the heap and its root, but not the entries. Takes about 100 ns per 4096 entries. */
   releaseAll(root: number): void {
     const arena = this.arena;
-    const r = arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     for (let page = 0; page < r[at + PAGES]; page++) arena.release(this.pageOf(r, at, page));
     if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
     arena.release(root);
@@ -188,14 +188,14 @@ export class ExpiryHeap {
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: number): void {
-    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     const count = r[at + COUNT];
     for (let position = 0; position < count; position++) {
       this.goTo(r, at, position);
       const expiry = this.expiries[this.expiryAt];
       const entry = this.handles[this.handleAt];
-      const back = this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord];
+      const back = this.arena.i32[segmentOf(entry)][wordIndex(entry) + this.backWord];
       if (back !== position) throw new Error(`heap ${root}: entry ${entry} at ${position} has back word ${back}`);
       if (position === 0) continue;
       this.goTo(r, at, (position - 1) >> 2);
@@ -265,31 +265,31 @@ export class ExpiryHeap {
    */
   private put(position: number, expiry: number, entry: number): void {
     const arena = this.arena;
-    const start = (this.page & OFFSET_MASK) << 4;
+    const start = byteIndex(this.page);
     arena.willChangePart(this.page, this.expiryAt * 8 - start, 8);
     arena.willChangePart(this.page, this.handleAt * 4 - start, 4);
     this.expiries[this.expiryAt] = expiry;
     this.handles[this.handleAt] = entry;
     arena.willChange(entry);
-    arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord] = position;
+    arena.i32[segmentOf(entry)][wordIndex(entry) + this.backWord] = position;
   }
 
   private goTo(r: Int32Array, at: number, position: number): void {
     const number = position >>> PAGE_SHIFT;
     const page = this.pageOf(r, at, number);
     const index = position & (PAGE_NODES - 1);
-    const start = (page & OFFSET_MASK) << 2;
+    const start = wordIndex(page);
     this.page = page;
-    this.expiries = this.arena.f64[page >>> SEGMENT_SHIFT];
+    this.expiries = this.arena.f64[segmentOf(page)];
     this.expiryAt = (start >> 1) + index;
-    this.handles = this.arena.i32[page >>> SEGMENT_SHIFT];
+    this.handles = this.arena.i32[segmentOf(page)];
     this.handleAt = start + (number === 0 ? r[at + FIRST_CAPACITY] : PAGE_NODES) * 2 + index;
   }
 
   private pageOf(r: Int32Array, at: number, number: number): number {
     const directory = r[at + DIRECTORY];
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + number];
+    return this.arena.i32[segmentOf(directory)][wordIndex(directory) + number];
   }
 
   /** Ensures that there is memory for `position`, one past the last. */
@@ -331,9 +331,9 @@ export class ExpiryHeap {
   private resizeFirstPage(r: Int32Array, at: number, used: number, capacity: number): void {
     const arena = this.arena;
     const page = arena.allocate(capacity * NODE_BYTES);
-    const toExpiries = arena.f64[page >>> SEGMENT_SHIFT];
-    const toHandles = arena.i32[page >>> SEGMENT_SHIFT];
-    const start = (page & OFFSET_MASK) << 2;
+    const toExpiries = arena.f64[segmentOf(page)];
+    const toHandles = arena.i32[segmentOf(page)];
+    const start = wordIndex(page);
     for (let position = 0; position < used; position++) {
       this.goTo(r, at, position);
       toExpiries[(start >> 1) + position] = this.expiries[this.expiryAt];
@@ -352,15 +352,15 @@ export class ExpiryHeap {
     if (pages >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
-    arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pages] = arena.allocate(PAGE_BYTES);
+    arena.i32[segmentOf(directory)][wordIndex(directory) + pages] = arena.allocate(PAGE_BYTES);
     r[at + PAGES] = pages + 1;
   }
 
   private growDirectory(r: Int32Array, at: number, capacity: number): void {
     const arena = this.arena;
     const next = arena.allocate(capacity * 4);
-    const to = arena.i32[next >>> SEGMENT_SHIFT];
-    const toAt = (next & OFFSET_MASK) << 2;
+    const to = arena.i32[segmentOf(next)];
+    const toAt = wordIndex(next);
     for (let page = 0; page < r[at + PAGES]; page++) to[toAt + page] = this.pageOf(r, at, page);
     if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
     r[at + DIRECTORY] = next;

@@ -28,7 +28,8 @@
 
 import { LastView } from '../bytes.ts';
 import type { Arena } from '../memory/arena.ts';
-import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { LayoutField } from '../memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import { guessWords } from '../memory/segment-views.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
@@ -121,7 +122,7 @@ export class HashTable {
    * table.
    */
   growthBytes(root: number, inserts: number): number {
-    const pages = root === 0 ? 0 : this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
+    const pages = root === 0 ? 0 : this.segments[segmentOf(root)][wordIndex(root) + DIRECTORY_PAGES];
     // Allow one overflow bucket and a quarter of a home bucket per insert. Count the growth of the first page (3 pages
     // in total), the next page and the next directories only once.
     return (
@@ -132,8 +133,8 @@ export class HashTable {
   /** Creates an empty table; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
   }
@@ -141,17 +142,17 @@ export class HashTable {
   /** Returns the entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */
   find(root: number, hash: number, bytes: Uint8Array, start: number, end: number): number {
     const segments = this.segments;
-    const r = segments[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = segments[segmentOf(root)];
+    const rootAt = wordIndex(root);
     let page = r[rootAt + DIRECTORY];
     if (page === 0) return 0;
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
     if (r[rootAt + DIRECTORY_PAGES] !== 0)
-      page = segments[page >>> SEGMENT_SHIFT][((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
-    let words = segments[page >>> SEGMENT_SHIFT];
-    let at = ((page & OFFSET_MASK) << 2) + ((home & (PAGE_BUCKETS - 1)) << 4);
+      page = segments[segmentOf(page)][wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)];
+    let words = segments[segmentOf(page)];
+    let at = wordIndex(page) + ((home & (PAGE_BUCKETS - 1)) << 4);
     const top = hash >>> 24;
     const tags = Math.imul(top === 0 ? 1 : top, LOW_BITS);
     for (;;) {
@@ -163,16 +164,16 @@ export class HashTable {
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
           const entry = words[at + HANDLES + (group << 2) + slot];
-          const e = segments[entry >>> SEGMENT_SHIFT];
-          const entryAt = (entry & OFFSET_MASK) << 2;
+          const e = segments[segmentOf(entry)];
+          const entryAt = wordIndex(entry);
           if (e[entryAt] === hash && entry !== 0 && this.hasKey(e, entryAt, entry, bytes, start, end)) return entry;
           hits &= hits - 1;
         }
       }
       const next = words[at + OVERFLOW];
       if (next === 0) return 0;
-      words = segments[next >>> SEGMENT_SHIFT];
-      at = (next & OFFSET_MASK) << 2;
+      words = segments[segmentOf(next)];
+      at = wordIndex(next);
     }
   }
 
@@ -183,7 +184,7 @@ export class HashTable {
   bucketOf(root: number, hash: number): number {
     const r = guessWords(this.segments, root);
     if (r === undefined) return 0;
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const rootAt = wordIndex(root);
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
@@ -191,7 +192,7 @@ export class HashTable {
     if (r[rootAt + DIRECTORY_PAGES] !== 0) {
       const directory = guessWords(this.segments, page);
       if (directory === undefined) return 0;
-      page = directory[((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
+      page = directory[wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)];
     }
     return page + ((home & (PAGE_BUCKETS - 1)) << 2);
   }
@@ -203,7 +204,7 @@ export class HashTable {
   likelyIn(bucket: number, hash: number): number {
     const words = guessWords(this.segments, bucket);
     if (words === undefined) return 0;
-    const at = (bucket & OFFSET_MASK) << 2;
+    const at = wordIndex(bucket);
     const top = hash >>> 24;
     const tags = Math.imul(top === 0 ? 1 : top, LOW_BITS);
     for (let group = 0; group < 3; group++) {
@@ -235,7 +236,7 @@ export class HashTable {
     }
     if (length > COMPARE_LOOP_LIMIT) {
       const keyStart = word << 2;
-      return this.arena.buf[entry >>> SEGMENT_SHIFT].compare(bytes, start, end, keyStart, keyStart + length) === 0;
+      return this.arena.buf[segmentOf(entry)].compare(bytes, start, end, keyStart, keyStart + length) === 0;
     }
     const whole = end - (length & 3);
     let i = start;
@@ -259,8 +260,8 @@ export class HashTable {
    * Inserts an entry. The caller must already have written its header and key, and the key must not be in the table.
    */
   insert(root: number, hash: number, entry: number): void {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     this.arena.willChange(root);
     if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
     const count = ++r[at + COUNT];
@@ -272,15 +273,15 @@ export class HashTable {
 
   /** Replaces `oldEntry` by `newEntry`, which has the same key. */
   replace(root: number, hash: number, oldEntry: number, newEntry: number): void {
-    const at = (root & OFFSET_MASK) << 2;
-    this.goHome(this.segments[root >>> SEGMENT_SHIFT], at, hash);
+    const at = wordIndex(root);
+    this.goHome(this.segments[segmentOf(root)], at, hash);
     this.chains.exchange(hash, oldEntry, newEntry);
   }
 
   /** Removes an entry, but does not free its block. Throws if it is absent. */
   remove(root: number, hash: number, entry: number): void {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     this.arena.willChange(root);
     this.goHome(r, at, hash);
     r[at + OVERFLOWS] -= this.chains.remove(hash, entry);
@@ -289,18 +290,18 @@ export class HashTable {
   }
 
   count(root: number): number {
-    return this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.segments[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
   /** Returns the number of buckets, not counting overflow buckets. */
   bucketCount(root: number): number {
-    return this.buckets(this.segments[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2);
+    return this.buckets(this.segments[segmentOf(root)], wordIndex(root));
   }
 
   /** Returns true if rehashStep has something to do. */
   rehashing(root: number): boolean {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.hasSpareCapacity(r, at);
   }
 
@@ -309,8 +310,8 @@ export class HashTable {
    * remains.
    */
   rehashStep(root: number, steps: number): boolean {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     this.arena.willChange(root);
     for (let i = 0; i < steps; i++) {
       if (this.isCrowded(r, at)) {
@@ -333,8 +334,8 @@ export class HashTable {
    * This is cheaper than growing later, because splitting an empty bucket moves no entries.
    */
   prepareStep(root: number, entries: number, steps: number): boolean {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     this.arena.willChange(root);
     for (let i = 0; i < steps; i++) {
       if (entries <= GROW_AT * this.buckets(r, at) || !this.arena.reserve(this.growthBytes(root, 1))) return false;
@@ -351,8 +352,8 @@ export class HashTable {
    * grows or shrinks. `visit` must not modify the table.
    */
   scan(root: number, cursor: number, visit: (entry: number) => void): number {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     if (r[at + DIRECTORY] === 0) return 0;
     const mask = r[at + MASK];
     const home = cursor & mask;
@@ -363,8 +364,8 @@ export class HashTable {
 
   /** Moves the overflow buckets that `scan` visits with this cursor out of sparse slabs. */
   moveOverflows(root: number, cursor: number, mover: BlockMover): void {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     if (r[at + OVERFLOWS] === 0) return;
     const mask = r[at + MASK];
     for (let bucket = cursor & mask; bucket < this.buckets(r, at); bucket += mask + 1) {
@@ -383,8 +384,8 @@ export class HashTable {
    * more than 28 entries.
    */
   randomEntry(root: number, random32: () => number): number {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     if (r[at + COUNT] === 0) return 0;
     const buckets = this.buckets(r, at);
     const chains = this.chains;
@@ -409,8 +410,8 @@ export class HashTable {
    * `randomEntry` calls, because each bucket access is a cache miss.
    */
   sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     const { chains } = this;
     const buckets = this.buckets(r, at);
     const wanted = Math.min(max, r[at + COUNT]);
@@ -436,8 +437,8 @@ export class HashTable {
    * Returns false when everything is freed, including the root.
    */
   releaseStep(root: number, budget: number, visit: (entry: number) => void): boolean {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     const arena = this.arena;
     arena.willChange(root);
     let left = this.buckets(r, at) - r[at + RELEASED];
@@ -461,8 +462,8 @@ export class HashTable {
    * follows no handle, so it is safe without the latch.
    */
   bytes(root: number): number {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     let bytes = ROOT_BYTES + r[at + OVERFLOWS] * BUCKET_BYTES;
     if (r[at + DIRECTORY] === 0) return bytes;
     bytes += blockBytesFor(r[at + FIRST_PAGE_BUCKETS] * BUCKET_BYTES);
@@ -472,8 +473,8 @@ export class HashTable {
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: number): void {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.segments[segmentOf(root)];
+    const at = wordIndex(root);
     const mask = r[at + MASK];
     const split = r[at + SPLIT];
     if ((mask & (mask + 1)) !== 0 || split < 0 || split > mask)
@@ -524,9 +525,7 @@ export class HashTable {
   private pageOf(r: Int32Array, at: number, bucket: number): number {
     const directory = r[at + DIRECTORY];
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.segments[directory >>> SEGMENT_SHIFT][
-      ((directory & OFFSET_MASK) << 2) + (bucket >>> PAGE_BUCKETS_SHIFT)
-    ];
+    return this.segments[segmentOf(directory)][wordIndex(directory) + (bucket >>> PAGE_BUCKETS_SHIFT)];
   }
 
   private visitBucket(r: Int32Array, at: number, bucket: number, visit: (entry: number) => void): void {
@@ -615,13 +614,8 @@ export class HashTable {
     const used = Math.min(this.buckets(r, at), PAGE_BUCKETS);
     buckets = Math.min(Math.max(buckets, used), PAGE_BUCKETS);
     const to = arena.allocate(buckets * BUCKET_BYTES);
-    const start = (from & OFFSET_MASK) << 4;
-    arena.buf[from >>> SEGMENT_SHIFT].copy(
-      arena.buf[to >>> SEGMENT_SHIFT],
-      (to & OFFSET_MASK) << 4,
-      start,
-      start + used * BUCKET_BYTES,
-    );
+    const start = byteIndex(from);
+    arena.buf[segmentOf(from)].copy(arena.buf[segmentOf(to)], byteIndex(to), start, start + used * BUCKET_BYTES);
     r[at + DIRECTORY] = to;
     r[at + FIRST_PAGE_BUCKETS] = Math.min(arena.blockBytes(to) / BUCKET_BYTES, PAGE_BUCKETS) | 0;
     arena.release(from);
@@ -633,8 +627,7 @@ export class HashTable {
     if (pageNumber >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
-    this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pageNumber] =
-      arena.allocate(PAGE_BYTES);
+    this.segments[segmentOf(directory)][wordIndex(directory) + pageNumber] = arena.allocate(PAGE_BYTES);
   }
 
   private growDirectory(r: Int32Array, at: number, pages: number): void {
@@ -642,13 +635,13 @@ export class HashTable {
     const old = r[at + DIRECTORY];
     const capacity = r[at + DIRECTORY_PAGES];
     const next = arena.allocate(pages * 4);
-    const to = this.segments[next >>> SEGMENT_SHIFT];
-    const toAt = (next & OFFSET_MASK) << 2;
+    const to = this.segments[segmentOf(next)];
+    const toAt = wordIndex(next);
     if (capacity === 0) {
       to[toAt] = old;
     } else {
-      const from = this.segments[old >>> SEGMENT_SHIFT];
-      const fromAt = (old & OFFSET_MASK) << 2;
+      const from = this.segments[segmentOf(old)];
+      const fromAt = wordIndex(old);
       for (let i = 0; i < capacity; i++) to[toAt + i] = from[fromAt + i];
       arena.release(old);
     }

@@ -29,7 +29,7 @@
  *              block is announced with willChange.
  */
 
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../memory/handle.ts';
 import type { BlockMover, EntryMove } from './block-mover.ts';
 import { checkTree } from './tree-check.ts';
 import {
@@ -85,14 +85,14 @@ export class OrderedTree extends TreeNodes {
   /** Creates an empty tree; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const r = this.i32[segmentOf(root)];
+    const at = wordIndex(root);
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
   }
 
   count(root: number): number {
-    return this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.i32[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
   /**
@@ -115,9 +115,9 @@ export class OrderedTree extends TreeNodes {
   append(root: number, key: number, entry: number): void {
     if (this.count(root) === 0) return this.insert(root, key, entry);
     const leaf = this.descendToLast(root);
-    const at = (leaf & OFFSET_MASK) << 2;
-    const index = this.i32[leaf >>> SEGMENT_SHIFT][at + FILLED];
-    if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1]))
+    const at = wordIndex(leaf);
+    const index = this.i32[segmentOf(leaf)][at + FILLED];
+    if (!(key >= this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64 + index - 1]))
       throw new Error('tree: not the last key');
     this.insertAt(root, leaf, index, key, entry);
   }
@@ -128,9 +128,9 @@ export class OrderedTree extends TreeNodes {
       // `append` adds a leaf if necessary, and announces the changes of the root and the last leaf.
       this.append(root, keyOf(entries[next]), entries[next++]);
       const leaf = this.descendToLast(root);
-      const words = this.i32[leaf >>> SEGMENT_SHIFT];
-      const keys = this.f64[leaf >>> SEGMENT_SHIFT];
-      const at = (leaf & OFFSET_MASK) << 2;
+      const words = this.i32[segmentOf(leaf)];
+      const keys = this.f64[segmentOf(leaf)];
+      const at = wordIndex(leaf);
       const filled = words[at + FILLED];
       const capacity = words[at + CAPACITY];
       const count = Math.min(capacity - filled, entries.length - next);
@@ -139,7 +139,7 @@ export class OrderedTree extends TreeNodes {
         words[at + HEADER_WORDS + capacity * 2 + i] = entries[next];
       }
       words[at + FILLED] += count;
-      this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT] += count;
+      this.i32[segmentOf(root)][wordIndex(root) + COUNT] += count;
       this.addToCounts(count);
     }
   }
@@ -150,14 +150,14 @@ export class OrderedTree extends TreeNodes {
    */
   private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     arena.willChange(root);
     r[rootAt + COUNT]++;
     if (leaf === 0) leaf = this.openFirstLeaf(r, rootAt);
     this.addToCounts(1);
-    const at = (leaf & OFFSET_MASK) << 2;
-    const words = i32[leaf >>> SEGMENT_SHIFT];
+    const at = wordIndex(leaf);
+    const words = i32[segmentOf(leaf)];
     if (words[at + FILLED] === words[at + CAPACITY]) {
       if (words[at + CAPACITY] === LEAF_CAPACITY) {
         this.splitLeaf(root, leaf, index, key, entry);
@@ -188,14 +188,14 @@ export class OrderedTree extends TreeNodes {
    */
   private removeAt(root: number, leaf: number, index: number): number {
     const { arena, i32 } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     arena.willChange(root);
     r[rootAt + COUNT]--;
     this.addToCounts(-1);
     const entry = this.removeElement(leaf, index);
-    const words = i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     if (words[at + FILLED] === 0) {
       this.dropLeaf(r, rootAt, leaf);
       this.mergeUpwards(r, rootAt, this.removeChild(r, rootAt, this.depth - 1));
@@ -203,7 +203,7 @@ export class OrderedTree extends TreeNodes {
     }
     if (index === 0) {
       const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
-      this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], first);
+      this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], first);
     }
     if (words[at + FILLED] <= LEAF_HALF) this.mergeUpwards(r, rootAt, this.depth);
     return entry;
@@ -217,11 +217,11 @@ export class OrderedTree extends TreeNodes {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
     const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
     if (leaf === 0 || !this.isProbe(leaf, index, key)) throw new Error('tree: no such element');
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     this.arena.willChange(leaf);
     words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index] = entry;
-    if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
+    if (index === 0) this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], entry);
   }
 
   // ---- cursor: each method returns false, and leaves the cursor unchanged, if there is no such element
@@ -231,8 +231,8 @@ export class OrderedTree extends TreeNodes {
     if (this.count(root) === 0) return false;
     const leaf = this.descend(root, key);
     const index = this.indexIn(leaf, key, after);
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     if (index < words[at + FILLED]) this.setCursor(leaf, index, this.before + index);
     else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + index);
     else return false;
@@ -241,14 +241,14 @@ export class OrderedTree extends TreeNodes {
 
   /** Moves to the element with this rank, 0 … count - 1. */
   seekRank(root: number, rank: number): boolean {
-    const r = this.i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = this.i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     if (!(rank >= 0 && rank < r[rootAt + COUNT])) return false;
     let node = r[rootAt + TOP];
     let left = rank;
     for (let level = r[rootAt + HEIGHT]; level > 0; level--) {
-      const words = this.i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
+      const words = this.i32[segmentOf(node)];
+      const at = wordIndex(node);
       let child = 0;
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
       node = words[at + CHILDREN + child];
@@ -262,22 +262,18 @@ export class OrderedTree extends TreeNodes {
   }
 
   first(root: number): boolean {
-    const leaf = this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + FIRST_LEAF];
+    const leaf = this.i32[segmentOf(root)][wordIndex(root) + FIRST_LEAF];
     if (leaf === 0) return false;
     this.setCursor(leaf, 0, 0);
     return true;
   }
 
   last(root: number): boolean {
-    const r = this.i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = this.i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     const leaf = r[rootAt + LAST_LEAF];
     if (leaf === 0) return false;
-    this.setCursor(
-      leaf,
-      this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + FILLED] - 1,
-      r[rootAt + COUNT] - 1,
-    );
+    this.setCursor(leaf, this.i32[segmentOf(leaf)][wordIndex(leaf) + FILLED] - 1, r[rootAt + COUNT] - 1);
     return true;
   }
 
@@ -288,7 +284,7 @@ export class OrderedTree extends TreeNodes {
       this.position++;
       return true;
     }
-    const next = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + NEXT];
+    const next = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + NEXT];
     if (next === 0) return false;
     this.setCursor(next, 0, this.position + 1);
     return true;
@@ -301,9 +297,9 @@ export class OrderedTree extends TreeNodes {
       this.position--;
       return true;
     }
-    const previous = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + PREVIOUS];
+    const previous = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + PREVIOUS];
     if (previous === 0) return false;
-    const filled = this.i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + FILLED];
+    const filled = this.i32[segmentOf(previous)][wordIndex(previous) + FILLED];
     this.setCursor(previous, filled - 1, this.position - 1);
     return true;
   }
@@ -324,22 +320,22 @@ export class OrderedTree extends TreeNodes {
    */
   releaseStep(root: number, budget: number): boolean {
     const { arena, i32, pathNode } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     for (; budget > 0 && r[rootAt + TOP] !== 0; budget--) {
       let node = r[rootAt + TOP];
       let depth = 0;
       for (; depth < r[rootAt + HEIGHT]; depth++) {
-        const at = (node & OFFSET_MASK) << 2;
+        const at = wordIndex(node);
         pathNode[depth] = node;
-        node = i32[node >>> SEGMENT_SHIFT][at + CHILDREN + i32[node >>> SEGMENT_SHIFT][at + FILLED] - 1];
+        node = i32[segmentOf(node)][at + CHILDREN + i32[segmentOf(node)][at + FILLED] - 1];
       }
       for (;;) {
         arena.release(node);
         if (--depth < 0) break;
         node = pathNode[depth];
         arena.willChange(node);
-        if (--i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + FILLED] > 0) break;
+        if (--i32[segmentOf(node)][wordIndex(node) + FILLED] > 0) break;
       }
       if (depth >= 0) continue;
       arena.willChange(root);
@@ -352,8 +348,8 @@ export class OrderedTree extends TreeNodes {
 
   /** Returns the bytes of root and nodes. */
   bytes(root: number): number {
-    const r = this.i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = this.i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     if (r[rootAt + TOP] === 0) return ROOT_BYTES;
     if (r[rootAt + HEIGHT] === 0) return ROOT_BYTES + this.arena.blockBytes(r[rootAt + TOP]);
     return ROOT_BYTES + r[rootAt + LEAVES] * LEAF_BYTES + r[rootAt + INNERS] * INNER_BYTES;
@@ -369,8 +365,8 @@ export class OrderedTree extends TreeNodes {
     if (root === 0) {
       fullNodes = 0;
     } else if (root !== undefined) {
-      const r = this.i32[root >>> SEGMENT_SHIFT];
-      const rootAt = (root & OFFSET_MASK) << 2;
+      const r = this.i32[segmentOf(root)];
+      const rootAt = wordIndex(root);
       fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
     }
     // After a split, a node absorbs half its capacity in inserts before it splits again. A split at an end of the tree
@@ -387,13 +383,13 @@ export class OrderedTree extends TreeNodes {
   }
 
   private setCursor(leaf: number, index: number, position: number): void {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     this.leaf = leaf;
     this.index = index;
     this.position = position;
     this.filled = words[at + FILLED];
-    this.keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    this.keys = this.f64[segmentOf(leaf)];
     this.keysAt = (at >> 1) + HEADER_F64;
     this.entries = words;
     this.entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
@@ -426,8 +422,8 @@ export class OrderedTree extends TreeNodes {
    * Updates the references to a leaf that has moved: in its neighbours, or in the root if it is the first or last leaf.
    */
   private relinkLeaf(root: number, leaf: number): void {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
     else this.setWord(words[at + PREVIOUS], NEXT, leaf);
     if (words[at + NEXT] === 0) this.setWord(root, LAST_LEAF, leaf);
@@ -439,22 +435,22 @@ export class OrderedTree extends TreeNodes {
    * exhausted; always processes at least one. Returns the number of entries that remain.
    */
   private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     const first = HEADER_WORDS + words[at + CAPACITY] * 2;
     for (let index = last; index >= 0; index--) {
       if (index < last && mover.budget <= 0) return index + 1;
       const entry = moveEntry(words[at + first + index]);
       if (entry === words[at + first + index]) continue;
       this.setWord(leaf, first + index, entry);
-      if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
+      if (index === 0) this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], entry);
     }
     return 0;
   }
 
   private setWord(block: number, word: number, value: number): void {
     this.arena.willChange(block);
-    this.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + word] = value;
+    this.i32[segmentOf(block)][wordIndex(block) + word] = value;
   }
 
   // ---- growth
@@ -470,12 +466,12 @@ export class OrderedTree extends TreeNodes {
   }
 
   private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: number): number {
-    const capacity = this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + CAPACITY];
+    const capacity = this.i32[segmentOf(leaf)][wordIndex(leaf) + CAPACITY];
     const wide = this.newLeaf(
       capacity < SECOND_CAPACITY ? SECOND_CAPACITY : capacity < THIRD_CAPACITY ? THIRD_CAPACITY : LEAF_CAPACITY,
     );
     this.copyElements(leaf, 0, capacity, wide, 0);
-    this.i32[wide >>> SEGMENT_SHIFT][((wide & OFFSET_MASK) << 2) + FILLED] = capacity;
+    this.i32[segmentOf(wide)][wordIndex(wide) + FILLED] = capacity;
     this.arena.release(leaf);
     r[rootAt + TOP] = wide;
     r[rootAt + FIRST_LEAF] = wide;
@@ -490,10 +486,10 @@ export class OrderedTree extends TreeNodes {
   private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const right = this.newLeaf(LEAF_CAPACITY);
-    const words = i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
-    const rightWords = i32[right >>> SEGMENT_SHIFT];
-    const rightAt = (right & OFFSET_MASK) << 2;
+    const words = i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
+    const rightWords = i32[segmentOf(right)];
+    const rightAt = wordIndex(right);
     const next = words[at + NEXT];
     const isAscending = next === 0 && index === LEAF_CAPACITY;
     const isDescending = words[at + PREVIOUS] === 0 && index === 0;
@@ -505,13 +501,13 @@ export class OrderedTree extends TreeNodes {
     words[at + NEXT] = right;
     rightWords[rightAt + PREVIOUS] = leaf;
     rightWords[rightAt + NEXT] = next;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     if (next === 0) {
       r[rootAt + LAST_LEAF] = right;
     } else {
       arena.willChange(next);
-      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
+      i32[segmentOf(next)][wordIndex(next) + PREVIOUS] = right;
     }
     r[rootAt + LEAVES]++;
     if (index > keep || index === LEAF_CAPACITY) this.putElement(right, index - keep, key, entry);
@@ -536,8 +532,8 @@ export class OrderedTree extends TreeNodes {
     let height = 0;
     for (let depth = this.depth - 1; depth >= 0; depth--, height++) {
       const node = pathNode[depth];
-      const words = i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
+      const words = i32[segmentOf(node)];
+      const at = wordIndex(node);
       const slot = pathAt[depth] + 1;
       arena.willChange(node);
       words[at + COUNTS + slot - 1] = this.elementsOf(left, height);
@@ -556,7 +552,7 @@ export class OrderedTree extends TreeNodes {
     }
     if (height >= MAX_HEIGHT) throw new Error('tree: maximum height exceeded');
     const top = arena.allocate(INNER_BYTES);
-    i32[top >>> SEGMENT_SHIFT][((top & OFFSET_MASK) << 2) + FILLED] = 0;
+    i32[segmentOf(top)][wordIndex(top) + FILLED] = 0;
     this.putChild(top, 0, left, height);
     this.putChild(top, 1, right, height);
     r[rootAt + INNERS]++;
@@ -569,20 +565,20 @@ export class OrderedTree extends TreeNodes {
   /** Unlinks a leaf and frees it. */
   private dropLeaf(r: Int32Array, rootAt: number, leaf: number): void {
     const { arena, i32 } = this;
-    const at = (leaf & OFFSET_MASK) << 2;
-    const previous = i32[leaf >>> SEGMENT_SHIFT][at + PREVIOUS];
-    const next = i32[leaf >>> SEGMENT_SHIFT][at + NEXT];
+    const at = wordIndex(leaf);
+    const previous = i32[segmentOf(leaf)][at + PREVIOUS];
+    const next = i32[segmentOf(leaf)][at + NEXT];
     if (previous === 0) {
       r[rootAt + FIRST_LEAF] = next;
     } else {
       arena.willChange(previous);
-      i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + NEXT] = next;
+      i32[segmentOf(previous)][wordIndex(previous) + NEXT] = next;
     }
     if (next === 0) {
       r[rootAt + LAST_LEAF] = previous;
     } else {
       arena.willChange(next);
-      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = previous;
+      i32[segmentOf(next)][wordIndex(next) + PREVIOUS] = previous;
     }
     r[rootAt + LEAVES]--;
     arena.release(leaf);
@@ -596,12 +592,12 @@ export class OrderedTree extends TreeNodes {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
       const node = pathNode[depth];
-      const words = i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
+      const words = i32[segmentOf(node)];
+      const at = wordIndex(node);
       this.closeSlot(node, pathAt[depth]);
       if (words[at + FILLED] > 0) {
         if (pathAt[depth] === 0)
-          this.setFirsts(depth - 1, f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
+          this.setFirsts(depth - 1, f64[segmentOf(node)][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
         return depth;
       }
       arena.release(node);
@@ -629,9 +625,9 @@ export class OrderedTree extends TreeNodes {
     }
     while (r[rootAt + HEIGHT] > 0) {
       const top = r[rootAt + TOP];
-      const at = (top & OFFSET_MASK) << 2;
-      if (i32[top >>> SEGMENT_SHIFT][at + FILLED] > 1) return;
-      r[rootAt + TOP] = i32[top >>> SEGMENT_SHIFT][at + CHILDREN];
+      const at = wordIndex(top);
+      if (i32[segmentOf(top)][at + FILLED] > 1) return;
+      r[rootAt + TOP] = i32[segmentOf(top)][at + CHILDREN];
       r[rootAt + HEIGHT]--;
       r[rootAt + INNERS]--;
       arena.release(top);
@@ -641,19 +637,19 @@ export class OrderedTree extends TreeNodes {
   /** Merges child `slot` + 1 into child `slot`. */
   private merge(r: Int32Array, rootAt: number, parent: number, slot: number, isLeaf: boolean): void {
     const { arena, i32 } = this;
-    const words = i32[parent >>> SEGMENT_SHIFT];
-    const at = (parent & OFFSET_MASK) << 2;
+    const words = i32[segmentOf(parent)];
+    const at = wordIndex(parent);
     const left = words[at + CHILDREN + slot];
     const right = words[at + CHILDREN + slot + 1];
-    const leftAt = (left & OFFSET_MASK) << 2;
+    const leftAt = wordIndex(left);
     arena.willChange(left);
     arena.willChange(parent);
     words[at + COUNTS + slot] += words[at + COUNTS + slot + 1];
     if (isLeaf) {
-      const filled = i32[left >>> SEGMENT_SHIFT][leftAt + FILLED];
-      const moving = i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED];
+      const filled = i32[segmentOf(left)][leftAt + FILLED];
+      const moving = i32[segmentOf(right)][wordIndex(right) + FILLED];
       this.copyElements(right, 0, moving, left, filled);
-      i32[left >>> SEGMENT_SHIFT][leftAt + FILLED] = filled + moving;
+      i32[segmentOf(left)][leftAt + FILLED] = filled + moving;
       this.dropLeaf(r, rootAt, right);
     } else {
       this.appendChildren(right, 0, left);

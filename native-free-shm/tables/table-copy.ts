@@ -4,7 +4,7 @@
  * cache misses (group prefetching, Chen et al., 2004).
  */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../memory/handle.ts';
 import type { HashTable } from './hash-table.ts';
 
 const BATCH_ENTRIES = 64;
@@ -21,10 +21,10 @@ export function copyBlock(from: Arena, block: number, to: Arena): number {
     from.bytesOf(block, bytes).copy(to.bytesOf(copy, bytes));
     return copy;
   }
-  const source = from.i32[block >>> SEGMENT_SHIFT];
-  const target = to.i32[copy >>> SEGMENT_SHIFT];
-  const sourceAt = (block & OFFSET_MASK) << 2;
-  const targetAt = (copy & OFFSET_MASK) << 2;
+  const source = from.i32[segmentOf(block)];
+  const target = to.i32[segmentOf(copy)];
+  const sourceAt = wordIndex(block);
+  const targetAt = wordIndex(copy);
   for (let i = 0; i < bytes >> 2; i++) target[targetAt + i] = source[sourceAt + i];
   return copy;
 }
@@ -93,10 +93,10 @@ export class TableCopy {
     const target = this.to.i32;
     let count = 0;
     while (count < BATCH_ENTRIES && (entries[count] = walk.next()) !== 0) count++;
-    for (let i = 0; i < count; i++) hashes[i] = source[entries[i] >>> SEGMENT_SHIFT][(entries[i] & OFFSET_MASK) << 2];
+    for (let i = 0; i < count; i++) hashes[i] = source[segmentOf(entries[i])][wordIndex(entries[i])];
     for (let i = 0; i < count; i++) buckets[i] = this.table.bucketOf(this.root, hashes[i]);
     let seen = 0;
-    for (let i = 0; i < count; i++) seen ^= target[buckets[i] >>> SEGMENT_SHIFT][(buckets[i] & OFFSET_MASK) << 2];
+    for (let i = 0; i < count; i++) seen ^= target[segmentOf(buckets[i])][wordIndex(buckets[i])];
     this.seen = seen & 1;
     return count;
   }

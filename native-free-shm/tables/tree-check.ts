@@ -1,6 +1,6 @@
 /** Throws on a broken invariant of an OrderedTree (ordered-tree.ts). For tests and DEBUG. */
 import type { Arena } from '../memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { doubleIndex, segmentOf, wordIndex } from '../memory/handle.ts';
 import {
   CAPACITY,
   CHILDREN,
@@ -57,11 +57,11 @@ class TreeCheck {
   }
 
   private word(block: number, at: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + at];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + at];
   }
 
   private key(node: number, slot: number): number {
-    return this.arena.f64[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 1) + HEADER_F64 + slot];
+    return this.arena.f64[segmentOf(node)][doubleIndex(node) + HEADER_F64 + slot];
   }
 
   private entry(leaf: number, slot: number): number {

@@ -1,6 +1,7 @@
 /** Operations on single nodes of an OrderedTree (ordered-tree.ts): searching them and moving slots. */
 import type { Arena } from '../memory/arena.ts';
-import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { LayoutField } from '../memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../memory/handle.ts';
 
 export const COUNT = 0;
 export const TOP = 1;
@@ -97,15 +98,15 @@ export class TreeNodes {
    */
   protected descend(root: number, key: number): number {
     const { i32, f64, tie, pathNode, pathAt } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     const height = r[rootAt + HEIGHT];
     let node = r[rootAt + TOP];
     let before = 0;
     for (let depth = 0; depth < height; depth++) {
-      const words = i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
-      const keys = f64[node >>> SEGMENT_SHIFT];
+      const words = i32[segmentOf(node)];
+      const at = wordIndex(node);
+      const keys = f64[segmentOf(node)];
       const keysAt = (at >> 1) + HEADER_F64;
       // Find the last child whose first element is not after the probe, or else the first child.
       let low = 1;
@@ -130,14 +131,14 @@ export class TreeNodes {
   /** Descends to the leaf with the element of this rank, 0 … count - 1, and sets the path. */
   protected descendToRank(root: number, rank: number): number {
     const { i32, pathNode, pathAt } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     const height = r[rootAt + HEIGHT];
     let node = r[rootAt + TOP];
     let left = rank;
     for (let depth = 0; depth < height; depth++) {
-      const words = i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
+      const words = i32[segmentOf(node)];
+      const at = wordIndex(node);
       let child = 0;
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
       pathNode[depth] = node;
@@ -152,13 +153,13 @@ export class TreeNodes {
   /** Returns the last leaf of a tree that is not empty, and records the descent path. */
   protected descendToLast(root: number): number {
     const { i32, pathNode, pathAt } = this;
-    const r = i32[root >>> SEGMENT_SHIFT];
-    const rootAt = (root & OFFSET_MASK) << 2;
+    const r = i32[segmentOf(root)];
+    const rootAt = wordIndex(root);
     let node = r[rootAt + TOP];
     this.depth = r[rootAt + HEIGHT];
     for (let depth = 0; depth < this.depth; depth++) {
-      const words = i32[node >>> SEGMENT_SHIFT];
-      const at = (node & OFFSET_MASK) << 2;
+      const words = i32[segmentOf(node)];
+      const at = wordIndex(node);
       pathNode[depth] = node;
       pathAt[depth] = words[at + FILLED] - 1;
       node = words[at + CHILDREN + pathAt[depth]];
@@ -171,9 +172,9 @@ export class TreeNodes {
    * if `after` is true.
    */
   protected indexIn(leaf: number, key: number, after: boolean): number {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
+    const keys = this.f64[segmentOf(leaf)];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     let low = 0;
@@ -193,10 +194,9 @@ export class TreeNodes {
   }
 
   protected isProbe(leaf: number, index: number, key: number): boolean {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
-    if (index >= words[at + FILLED] || this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index] !== key)
-      return false;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
+    if (index >= words[at + FILLED] || this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64 + index] !== key) return false;
     return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
   }
 
@@ -206,7 +206,7 @@ export class TreeNodes {
     for (let depth = 0; depth < this.depth; depth++) {
       const node = pathNode[depth];
       arena.willChange(node);
-      i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + COUNTS + pathAt[depth]] += change;
+      i32[segmentOf(node)][wordIndex(node) + COUNTS + pathAt[depth]] += change;
     }
   }
 
@@ -218,25 +218,25 @@ export class TreeNodes {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
       const node = pathNode[depth];
-      const at = (node & OFFSET_MASK) << 2;
+      const at = wordIndex(node);
       arena.willChange(node);
-      f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + pathAt[depth]] = key;
-      i32[node >>> SEGMENT_SHIFT][at + FIRSTS + pathAt[depth]] = entry;
+      f64[segmentOf(node)][(at >> 1) + HEADER_F64 + pathAt[depth]] = key;
+      i32[segmentOf(node)][at + FIRSTS + pathAt[depth]] = entry;
       if (pathAt[depth] !== 0) return;
     }
   }
 
   protected readFirst(node: number, height: number): void {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
-    this.firstKey = this.f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64];
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
+    this.firstKey = this.f64[segmentOf(node)][(at >> 1) + HEADER_F64];
     this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + CAPACITY] * 2 : at + FIRSTS];
   }
 
   protected newLeaf(capacity: number): number {
     const leaf = this.arena.allocate((HEADER_WORDS + capacity * 3) * 4);
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
     words[at + FILLED] = 0;
     words[at + CAPACITY] = capacity;
     words[at + PREVIOUS] = 0;
@@ -245,8 +245,8 @@ export class TreeNodes {
   }
 
   protected elementsOf(node: number, height: number): number {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
     const filled = words[at + FILLED];
     if (height === 0) return filled;
     let sum = 0;
@@ -256,20 +256,20 @@ export class TreeNodes {
 
   /** Moves the children from slot `keep` on to the new node `sibling`. */
   protected moveChildren(node: number, keep: number, sibling: number): void {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
-    this.i32[sibling >>> SEGMENT_SHIFT][((sibling & OFFSET_MASK) << 2) + FILLED] = 0;
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
+    this.i32[segmentOf(sibling)][wordIndex(sibling) + FILLED] = 0;
     this.appendChildren(node, keep, sibling);
     words[at + FILLED] = keep;
   }
 
   protected appendChildren(node: number, from: number, to: number): void {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> SEGMENT_SHIFT];
-    const toWords = this.i32[to >>> SEGMENT_SHIFT];
-    const toAt = (to & OFFSET_MASK) << 2;
-    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
+    const keys = this.f64[segmentOf(node)];
+    const toWords = this.i32[segmentOf(to)];
+    const toAt = wordIndex(to);
+    const toKeys = this.f64[segmentOf(to)];
     let slot = toWords[toAt + FILLED];
     for (let i = from; i < words[at + FILLED]; i++, slot++) {
       toKeys[(toAt >> 1) + HEADER_F64 + slot] = keys[(at >> 1) + HEADER_F64 + i];
@@ -285,9 +285,9 @@ export class TreeNodes {
    * must have called willChange for `node`.
    */
   protected putChild(node: number, slot: number, child: number, height: number): void {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
+    const keys = this.f64[segmentOf(node)];
     const keysAt = (at >> 1) + HEADER_F64;
     for (let i = words[at + FILLED]; i > slot; i--) {
       keys[keysAt + i] = keys[keysAt + i - 1];
@@ -304,14 +304,14 @@ export class TreeNodes {
   }
 
   protected copyElements(from: number, start: number, end: number, to: number, toStart: number): void {
-    const words = this.i32[from >>> SEGMENT_SHIFT];
-    const at = (from & OFFSET_MASK) << 2;
-    const keys = this.f64[from >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(from)];
+    const at = wordIndex(from);
+    const keys = this.f64[segmentOf(from)];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
-    const toWords = this.i32[to >>> SEGMENT_SHIFT];
-    const toAt = (to & OFFSET_MASK) << 2;
-    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
+    const toWords = this.i32[segmentOf(to)];
+    const toAt = wordIndex(to);
+    const toKeys = this.f64[segmentOf(to)];
     const toKeysAt = (toAt >> 1) + HEADER_F64 + toStart - start;
     const toEntriesAt = toAt + HEADER_WORDS + toWords[toAt + CAPACITY] * 2 + toStart - start;
     for (let i = start; i < end; i++) {
@@ -321,9 +321,9 @@ export class TreeNodes {
   }
 
   protected putElement(leaf: number, index: number, key: number, entry: number): void {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
+    const keys = this.f64[segmentOf(leaf)];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     this.arena.willChange(leaf);
@@ -337,9 +337,9 @@ export class TreeNodes {
   }
 
   protected removeElement(leaf: number, index: number): number {
-    const words = this.i32[leaf >>> SEGMENT_SHIFT];
-    const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(leaf)];
+    const at = wordIndex(leaf);
+    const keys = this.f64[segmentOf(leaf)];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     const entry = words[entriesAt + index];
@@ -353,9 +353,9 @@ export class TreeNodes {
   }
 
   protected closeSlot(node: number, slot: number): void {
-    const words = this.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const words = this.i32[segmentOf(node)];
+    const at = wordIndex(node);
+    const keys = this.f64[segmentOf(node)];
     const keysAt = (at >> 1) + HEADER_F64;
     this.arena.willChange(node);
     const last = --words[at + FILLED];
@@ -371,14 +371,11 @@ export class TreeNodes {
    * Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist.
    */
   protected filledBoth(parent: number, slot: number): number {
-    const words = this.i32[parent >>> SEGMENT_SHIFT];
-    const at = (parent & OFFSET_MASK) << 2;
+    const words = this.i32[segmentOf(parent)];
+    const at = wordIndex(parent);
     if (slot + 1 >= words[at + FILLED]) return Number.POSITIVE_INFINITY;
     const left = words[at + CHILDREN + slot];
     const right = words[at + CHILDREN + slot + 1];
-    return (
-      this.i32[left >>> SEGMENT_SHIFT][((left & OFFSET_MASK) << 2) + FILLED] +
-      this.i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED]
-    );
+    return this.i32[segmentOf(left)][wordIndex(left) + FILLED] + this.i32[segmentOf(right)][wordIndex(right) + FILLED];
   }
 }

@@ -86,9 +86,9 @@ const BANS: readonly Ban[] = [
     allowed: (path) => /^(test|bench|build|src\/server\/net\/node-internals)\//.test(path),
   },
   {
-    what: 'the bits of a handle belong to native-free-shm/memory/arena-layout.ts',
+    what: 'the bits of a handle belong to native-free-shm/memory/handle.ts',
     pattern: />>> 26\b|\b0x3ffffff\b/,
-    allowed: (path) => path === 'native-free-shm/memory/arena-layout.ts',
+    allowed: (path) => path === 'native-free-shm/memory/handle.ts',
   },
   { what: 'a spread that only packs lines', pattern: /\.\.\.\{/, allowed: nowhere },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },

@@ -1,6 +1,6 @@
 /** Writes consecutive listpack elements to a reply, for LRANGE, SMEMBERS, HGETALL and similar commands. */
 
-import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
 
@@ -26,8 +26,8 @@ export function replyListpack(
   reply: ReplyWriter,
   parts: number = BOTH,
 ): number {
-  const buf = list.arena.buf[h >>> SEGMENT_SHIFT];
-  const view = list.arena.view[h >>> SEGMENT_SHIFT];
+  const buf = list.arena.buf[segmentOf(h)];
+  const view = list.arena.view[segmentOf(h)];
   const base = list.base(h);
   let part: number = FIELD;
   // Decode the common encodings inline, which avoids passing each element through the output fields of `list.read`.

@@ -23,7 +23,7 @@
 
 import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
@@ -164,7 +164,7 @@ export class SubscriptionRegistry {
     }
     if (by > 0) this.setWord(entry, IS_OVERRUN, 0);
     const counts = this.countsOf(entry);
-    arena.i32[entry >>> SEGMENT_SHIFT][counts + this.worker] += by;
+    arena.i32[segmentOf(entry)][counts + this.worker] += by;
     if (by > 0 || this.receivers(entry) > 0) return true;
     table.remove(words[rootAt], hash, entry);
     arena.release(entry);
@@ -182,22 +182,22 @@ export class SubscriptionRegistry {
   private create(root: number, hash: number, name: Buffer): number {
     const { arena } = this;
     const entry = arena.allocateZeroed(this.nameAt + name.length);
-    const at = (entry & OFFSET_MASK) << 2;
-    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
+    const at = wordIndex(entry);
+    const i32 = arena.i32[segmentOf(entry)];
     i32[at] = hash;
     i32[at + 1] = name.length;
-    name.copy(arena.buf[entry >>> SEGMENT_SHIFT], (at << 2) + this.nameAt);
+    name.copy(arena.buf[segmentOf(entry)], (at << 2) + this.nameAt);
     this.table.insert(root, hash, entry);
     return entry;
   }
 
   /** Returns the Int32 index of the first count of an entry. */
   private countsOf(entry: number): number {
-    return ((entry & OFFSET_MASK) << 2) + COUNT_WORDS_AT;
+    return wordIndex(entry) + COUNT_WORDS_AT;
   }
 
   private receivers(entry: number): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
+    const i32 = this.arena.i32[segmentOf(entry)];
     const at = this.countsOf(entry);
     let sum = 0;
     for (let worker = 0; worker < this.workers; worker++) sum += i32[at + worker];
@@ -329,7 +329,7 @@ export class SubscriptionRegistry {
     if (this.words[COUNTS + table] === 0) return;
     this.forEach(table, (entry) => {
       const at = this.nameStart(entry);
-      const bytes = this.arena.buf[entry >>> SEGMENT_SHIFT];
+      const bytes = this.arena.buf[segmentOf(entry)];
       if (globMatch(bytes, at, at + this.nameBytes(entry), buf, start, end, false))
         this.matches[this.matchCount++] = entry;
     });
@@ -357,7 +357,7 @@ export class SubscriptionRegistry {
 
   private overrun(log: EventLog, entry: number): void {
     const at = this.nameStart(entry);
-    const name = this.arena.buf[entry >>> SEGMENT_SHIFT];
+    const name = this.arena.buf[segmentOf(entry)];
     const topic = this.word(entry, ENTRY_TOPIC);
     this.setWord(entry, IS_OVERRUN, 1);
     this.setLastRecord(entry, log.append(EVENT.overrun, -1, topic, 0, name, at, at + this.nameBytes(entry)));
@@ -382,19 +382,19 @@ export class SubscriptionRegistry {
   }
 
   private word(entry: number, index: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + index];
   }
 
   private setWord(entry: number, index: number, value: number): void {
-    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(entry)][wordIndex(entry) + index] = value;
   }
 
   private nameStart(entry: number): number {
-    return ((entry & OFFSET_MASK) << 4) + this.nameAt;
+    return byteIndex(entry) + this.nameAt;
   }
 
   private nameBytes(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 1] & 0xffffff;
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + 1] & 0xffffff;
   }
 
   private forEach(topic: number, visit: (entry: number) => void): void {
@@ -411,7 +411,7 @@ export class SubscriptionRegistry {
   forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
     const visitEntry = (entry: number): void => {
       const at = this.nameStart(entry);
-      visit(this.arena.buf[entry >>> SEGMENT_SHIFT], at, at + this.nameBytes(entry));
+      visit(this.arena.buf[segmentOf(entry)], at, at + this.nameBytes(entry));
     };
     underWordLock(this.words, LOCK, () => {
       this.forEach(topic, visitEntry);

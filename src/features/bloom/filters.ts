@@ -11,7 +11,7 @@
  *            bits are therefore the complete state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
@@ -116,12 +116,12 @@ export class Filters implements ValueKind {
   }
 
   private handle(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
   shape(root: number): Shape {
@@ -235,7 +235,7 @@ export class Filters implements ValueKind {
   private isSet(directory: number, bit: number): boolean {
     const block = this.handle(directory, ((bit >>> 3) / PAGE_BYTES) >>> 0);
     if (block === 0) return false;
-    const byte = this.arena.buf[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 4) + ((bit >>> 3) % PAGE_BYTES)];
+    const byte = this.arena.buf[segmentOf(block)][byteIndex(block) + ((bit >>> 3) % PAGE_BYTES)];
     return (byte & (1 << (bit & 7))) !== 0;
   }
 
@@ -278,7 +278,7 @@ export class Filters implements ValueKind {
     const block = this.page(root, page) || this.addPage(root, page);
     const offset = (bit >>> 3) % PAGE_BYTES;
     this.arena.willChangePart(block, offset, 1);
-    this.arena.buf[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 4) + offset] |= 1 << (bit & 7);
+    this.arena.buf[segmentOf(block)][byteIndex(block) + offset] |= 1 << (bit & 7);
   }
 
   /** Appends a layer to a full filter. Returns false if the filter is non-scaling or has reached the limits. */

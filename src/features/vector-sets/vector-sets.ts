@@ -16,7 +16,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/tables/ordered-tree.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -183,13 +183,13 @@ export class VectorSets implements ValueKind, TieBreak {
 
   /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */
   replyName(root: number, element: number, reply: ReplyWriter): void {
-    const start = ((element & OFFSET_MASK) << 4) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
+    const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     const end = start + this.word(element, ELEMENT.nameBytes);
-    reply.bulkView(this.arena.view[element >>> SEGMENT_SHIFT], this.arena.buf[element >>> SEGMENT_SHIFT], start, end);
+    reply.bulkView(this.arena.view[segmentOf(element)], this.arena.buf[segmentOf(element)], start, end);
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   // ---- changing
@@ -292,7 +292,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   memoryBytes(root: number): number {
-    const elements = this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES];
+    const elements = this.arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_ELEMENT_BYTES];
     const tables = this.tree.bytes(this.word(root, ROOT.names)) + this.rows.bytes(this.word(root, ROOT.rows));
     return ROOT_BYTES + elements + tables + this.ownerSlots(root) * 4;
   }
@@ -332,9 +332,9 @@ export class VectorSets implements ValueKind, TieBreak {
   /** Compares an element's name with `probe`. The tree calls it for names whose first KEY_BYTES bytes are equal. */
   compare(element: number): number {
     const probe = this.probe as Buffer;
-    const start = ((element & OFFSET_MASK) << 4) + this.nameAt;
+    const start = byteIndex(element) + this.nameAt;
     const end = start + this.word(element, ELEMENT.nameBytes);
-    return compareBytes(this.arena.buf[element >>> SEGMENT_SHIFT], start, end, probe, 0, probe.length);
+    return compareBytes(this.arena.buf[segmentOf(element)], start, end, probe, 0, probe.length);
   }
 
   private seek(root: number, name: Buffer, isAfter: boolean): boolean {
@@ -394,17 +394,17 @@ export class VectorSets implements ValueKind, TieBreak {
 
   private countBytes(root: number, change: number): void {
     this.arena.willChange(root);
-    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES] += change;
+    this.arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_ELEMENT_BYTES] += change;
   }
 
   private bytes(block: number, offset: number, length: number): Buffer {
-    const start = ((block & OFFSET_MASK) << 4) + offset;
-    return this.arena.buf[block >>> SEGMENT_SHIFT].subarray(start, start + length);
+    const start = byteIndex(block) + offset;
+    return this.arena.buf[segmentOf(block)].subarray(start, start + length);
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 }
 

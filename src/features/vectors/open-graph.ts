@@ -3,7 +3,7 @@
  * change links and take pending rows meanwhile. Nothing else changes: no row is added or removed, and no block moves.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import {
   ALL_ROWS,
   defaultLevelOf,
@@ -53,16 +53,16 @@ export class OpenGraph {
 
   constructor(arena: Arena, graph: number) {
     this.arena = arena;
-    this.list = this.own = arena.i32[graph >>> SEGMENT_SHIFT];
-    this.ownAt = (graph & OFFSET_MASK) << 2;
+    this.list = this.own = arena.i32[segmentOf(graph)];
+    this.ownAt = wordIndex(graph);
     this.m = this.get(GRAPH.m);
     this.groups = this.get(GRAPH.groups);
     const directory = this.get(GRAPH.directory);
-    this.directory = arena.i32[directory >>> SEGMENT_SHIFT];
-    this.directoryAt = (directory & OFFSET_MASK) << 2;
+    this.directory = arena.i32[segmentOf(directory)];
+    this.directoryAt = wordIndex(directory);
     const restored = this.get(GRAPH.restored);
-    this.restored = arena.i32[restored >>> SEGMENT_SHIFT];
-    this.restoredAt = ((restored & OFFSET_MASK) << 2) + RESTORED.headerWords;
+    this.restored = arena.i32[segmentOf(restored)];
+    this.restoredAt = wordIndex(restored) + RESTORED.headerWords;
     this.restoredRows = restored && this.restored[this.restoredAt - RESTORED.headerWords + RESTORED.rows];
     this.handle = graph;
   }
@@ -196,9 +196,9 @@ export class OpenGraph {
       return this.restoredAt + this.restoredRows + this.restoredUpperRows + index * this.m;
     }
     const block = this.directory[this.entryOf(row) + GROUP.block];
-    this.list = this.arena.i32[block >>> SEGMENT_SHIFT];
+    this.list = this.arena.i32[segmentOf(block)];
     const before = layer === 0 ? 2 * (row & (GROUP_ROWS - 1)) : 2 * GROUP_ROWS + layer - 1;
-    return ((block & OFFSET_MASK) << 2) + before * this.m;
+    return wordIndex(block) + before * this.m;
   }
 
   /** Returns the links of a present row in a layer, without the stale ones. */

@@ -6,7 +6,7 @@
  * COSINE the estimate is the squared Euclidean distance of the quantized vectors, and for IP their negated inner
  * product. The Euclidean form is more accurate for close vectors, because its error shrinks with their distance.
  */
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { type Kernel, SLOT, SLOTS_AT } from './kernel.ts';
 import {
   BLOCK_HEADER_BYTES,
@@ -81,8 +81,8 @@ export class RowDistances {
   open(root: number): void {
     const directory = this.rows.directory(root);
     this.root = root;
-    this.blocks = this.rows.arena.i32[directory >>> SEGMENT_SHIFT];
-    this.blocksAt = (directory & OFFSET_MASK) << 2;
+    this.blocks = this.rows.arena.i32[segmentOf(directory)];
+    this.blocksAt = wordIndex(directory);
     this.hasCentre = false;
   }
 
@@ -94,8 +94,8 @@ export class RowDistances {
   load(slot: number, row: number): void {
     const index = (row / this.rowsPerBlock) | 0;
     const block = this.blocks[this.blocksAt + index];
-    const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES + (row - index * this.rowsPerBlock) * this.rowBytes;
-    const segment = block >>> SEGMENT_SHIFT;
+    const start = byteIndex(block) + BLOCK_HEADER_BYTES + (row - index * this.rowsPerBlock) * this.rowBytes;
+    const segment = segmentOf(block);
     const { kernel, rowBytes, rows } = this;
     if (rowBytes > MAX_LOOPED_BYTES)
       rows.arena.buf[segment].copy(kernel.bytes, this.startOf(slot), start, start + rowBytes);
@@ -125,9 +125,8 @@ export class RowDistances {
     for (let i = 0; i < count; i++) {
       const index = (rows[i] / rowsPerBlock) | 0;
       const block = blocks[blocksAt + index];
-      const words = segments[block >>> SEGMENT_SHIFT];
-      const first =
-        ((block & OFFSET_MASK) << 2) + ((BLOCK_HEADER_BYTES + (rows[i] - index * rowsPerBlock) * rowBytes) >> 2);
+      const words = segments[segmentOf(block)];
+      const first = wordIndex(block) + ((BLOCK_HEADER_BYTES + (rows[i] - index * rowsPerBlock) * rowBytes) >> 2);
       const last = first + (rowBytes >> 2) - 1;
       for (let at = first; at < last; at += LINE_WORDS) fetched ^= words[at];
       fetched ^= words[last];

@@ -4,7 +4,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { NO_KEY } from '../../storage/keyspace/key-accounts.ts';
 import {
@@ -119,7 +119,7 @@ export class RowGraphs {
     const { arena } = this;
     if (!arena.reserve(4 * words)) return false;
     const block = this.chargingNoKey(() => arena.allocateZeroed(4 * words));
-    arena.i32[block >>> SEGMENT_SHIFT].set(head, (block & OFFSET_MASK) << 2);
+    arena.i32[segmentOf(block)].set(head, wordIndex(block));
     this.setWord(graph, GRAPH.restored, block);
     arena.trim();
     return true;
@@ -136,7 +136,7 @@ export class RowGraphs {
   /** Returns the bytes of all blocks of a graph, except GRAPH.restored. */
   bytes(graph: number): number {
     const { arena } = this;
-    const groupBytes = arena.f64[graph >>> SEGMENT_SHIFT][((graph & OFFSET_MASK) << 1) + GRAPH_GROUP_BYTES];
+    const groupBytes = arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES];
     return GRAPH_BYTES + arena.blockBytes(this.word(graph, GRAPH.directory)) + groupBytes;
   }
 
@@ -231,8 +231,8 @@ export class RowGraphs {
    */
   private restart(graph: number): void {
     const directory = this.word(graph, GRAPH.directory);
-    const words = this.arena.i32[directory >>> SEGMENT_SHIFT];
-    const first = (directory & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(directory)];
+    const first = wordIndex(directory);
     this.arena.willChange(directory);
     for (let at = first, end = at + this.word(graph, GRAPH.groups) * GROUP_WORDS; at < end; at += GROUP_WORDS) {
       words[at + GROUP.pending] = words[at + GROUP.present] &= ALL_ROWS;
@@ -262,7 +262,7 @@ export class RowGraphs {
     const old = this.word(directory, group * GROUP_WORDS + GROUP.block);
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChange(graph);
-    arena.f64[graph >>> SEGMENT_SHIFT][((graph & OFFSET_MASK) << 1) + GRAPH_GROUP_BYTES] += growth;
+    arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES] += growth;
     this.setWord(directory, group * GROUP_WORDS + GROUP.block, block);
     if (old !== 0) arena.release(old);
   }
@@ -273,7 +273,7 @@ export class RowGraphs {
 
   /** Returns a word of a graph's block (GRAPH), or of another block. */
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   private add(block: number, index: number, change: number): void {
@@ -282,7 +282,7 @@ export class RowGraphs {
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 }
 

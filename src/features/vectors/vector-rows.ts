@@ -4,7 +4,7 @@
  * HNSW graph, which this module updates on each write.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';
@@ -132,8 +132,8 @@ export class VectorRows {
 
   /** Returns a view of the table's centre (row-layout.ts). */
   centre(root: number): Float32Array {
-    const start = ((root & OFFSET_MASK) << 4) + ROOT_HEADER_BYTES;
-    const segment = this.arena.u8[root >>> SEGMENT_SHIFT];
+    const start = byteIndex(root) + ROOT_HEADER_BYTES;
+    const segment = this.arena.u8[segmentOf(root)];
     return new Float32Array(segment.buffer, segment.byteOffset + start, this.dimensions(root));
   }
 
@@ -172,8 +172,8 @@ export class VectorRows {
   codes(root: number, row: number): Buffer {
     const dimensions = this.dimensions(root);
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
-    const start = ((block & OFFSET_MASK) << 4) + this.offsetOf(root, row) + ROW.codes;
-    return this.arena.buf[block >>> SEGMENT_SHIFT].subarray(start, start + dimensions);
+    const start = byteIndex(block) + this.offsetOf(root, row) + ROW.codes;
+    return this.arena.buf[segmentOf(block)].subarray(start, start + dimensions);
   }
 
   /** Copies the fingerprint of a row that is present to `out[2 * row]` and `out[2 * row + 1]`. */
@@ -206,7 +206,7 @@ export class VectorRows {
   /** Returns the bytes of all blocks of the table, including its graph. */
   bytes(root: number): number {
     const { arena } = this;
-    const blockBytes = arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES];
+    const blockBytes = arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_BLOCK_BYTES];
     const graph = this.word(root, ROOT.graph);
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes + (graph && this.graphs.bytes(graph));
   }
@@ -268,8 +268,8 @@ export class VectorRows {
   private put(root: number, row: number, bytes: Buffer): void {
     const block = this.ensureBlockFor(root, row);
     const offset = this.offsetOf(root, row);
-    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
-    const start = ((block & OFFSET_MASK) << 4) + offset;
+    const buf = this.arena.buf[segmentOf(block)];
+    const start = byteIndex(block) + offset;
     if (this.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
     else if (bytes.compare(buf, start, start + bytes.length) === 0) return;
     this.arena.willChangePart(block, offset, bytes.length);
@@ -325,7 +325,7 @@ export class VectorRows {
     const old = this.block(root, index);
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChangePart(root, ROOT_BLOCK_BYTES << 3, 8);
-    arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES] += growth;
+    arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_BLOCK_BYTES] += growth;
     this.setWord(this.word(root, ROOT.directory), index, block);
     if (old !== 0) arena.release(old);
   }
@@ -347,22 +347,17 @@ export class VectorRows {
   }
 
   private copy(from: number, to: number, bytes: number): void {
-    const start = (from & OFFSET_MASK) << 4;
-    this.arena.buf[from >>> SEGMENT_SHIFT].copy(
-      this.arena.buf[to >>> SEGMENT_SHIFT],
-      (to & OFFSET_MASK) << 4,
-      start,
-      start + bytes,
-    );
+    const start = byteIndex(from);
+    this.arena.buf[segmentOf(from)].copy(this.arena.buf[segmentOf(to)], byteIndex(to), start, start + bytes);
   }
 
   private word(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 }
 

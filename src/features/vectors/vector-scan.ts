@@ -12,7 +12,7 @@
  * only if it is certainly too far.
  */
 
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
 import { MAX_QUANTIZED_SQUARES, quantize, subtract } from './quantization.ts';
@@ -131,8 +131,8 @@ export class VectorScan {
   }
 
   private multiply(block: number, place: number, count: number): void {
-    const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES + place * this.rowBytes;
-    this.kernel.multiply(this.rows.arena.buf[block >>> SEGMENT_SHIFT], start, count, this.rowBytes);
+    const start = byteIndex(block) + BLOCK_HEADER_BYTES + place * this.rowBytes;
+    this.kernel.multiply(this.rows.arena.buf[segmentOf(block)], start, count, this.rowBytes);
   }
 
   /**

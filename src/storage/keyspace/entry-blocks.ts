@@ -8,7 +8,7 @@
 
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import {
   CLOCK_MASK,
@@ -71,7 +71,7 @@ export class EntryBlocks {
   }
 
   protected meta(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_META];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_META];
   }
 
   typeOf(h: number): number {
@@ -83,13 +83,13 @@ export class EntryBlocks {
   }
 
   hashOf(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_HASH];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_HASH];
   }
 
   /** Fills the k registers with the key of the entry. */
   key(h: number): void {
-    const segment = h >>> SEGMENT_SHIFT;
-    const base = (h & OFFSET_MASK) << 4;
+    const segment = segmentOf(h);
+    const base = byteIndex(h);
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
     this.kBuf = this.arena.buf[segment];
@@ -99,8 +99,8 @@ export class EntryBlocks {
 
   /** Returns true if the entry's key is an internal key (own-keys.ts). Does not modify the registers. */
   isInternal(h: number): boolean {
-    const segment = h >>> SEGMENT_SHIFT;
-    const base = (h & OFFSET_MASK) << 4;
+    const segment = segmentOf(h);
+    const base = byteIndex(h);
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
     const start = base + headerBytesOf(meta);
@@ -109,8 +109,8 @@ export class EntryBlocks {
 
   /** Returns the expiry time in unix ms, or NO_EXPIRY. */
   expiryOf(h: number): number {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     return expiryOf(i32, w, i32[w + WORD_META]);
   }
 
@@ -118,16 +118,16 @@ export class EntryBlocks {
 
   /** Records that a command reads the value. */
   touch(h: number): void {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h) + WORD_CLOCK;
     // Usually the key was already used in the same second.
     if ((i32[w] & CLOCK_MASK) !== this.clock && this.usage.mode !== USAGE.modification) this.updateUsage(i32, w);
   }
 
   /** Records that a command may change the value. */
   touchWritten(h: number): void {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h) + WORD_CLOCK;
     if ((i32[w] & CLOCK_MASK) !== this.clock) this.updateUsage(i32, w);
   }
 
@@ -146,13 +146,13 @@ export class EntryBlocks {
   }
 
   setClock(h: number, clock: number): void {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h) + WORD_CLOCK;
     i32[w] = (i32[w] & ~CLOCK_MASK) | (clock & CLOCK_MASK);
   }
 
   clockOf(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] & CLOCK_MASK;
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] & CLOCK_MASK;
   }
 
   /** Returns the whole seconds since the last use or change. It is not valid under an LFU policy. */
@@ -164,16 +164,16 @@ export class EntryBlocks {
 
   /** Returns the length of a string value in bytes. */
   valueBytes(h: number): number {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     return valueWordOf(i32, w, i32[w + WORD_META]);
   }
 
   /** Fills the v registers with the string value of the entry. */
   value(h: number): void {
     const arena = this.arena;
-    const segment = h >>> SEGMENT_SHIFT;
-    const base = (h & OFFSET_MASK) << 4;
+    const segment = segmentOf(h);
+    const base = byteIndex(h);
     const i32 = arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
     const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
@@ -185,9 +185,9 @@ export class EntryBlocks {
       return;
     }
     const block = i32[(at + 3) >> 2];
-    this.vBuf = arena.buf[block >>> SEGMENT_SHIFT];
-    this.vView = arena.view[block >>> SEGMENT_SHIFT];
-    this.vStart = (block & OFFSET_MASK) << 4;
+    this.vBuf = arena.buf[segmentOf(block)];
+    this.vView = arena.view[segmentOf(block)];
+    this.vStart = byteIndex(block);
     this.vEnd = this.vStart + i32[(base >> 2) + WORD_VALUE];
   }
 
@@ -195,12 +195,12 @@ export class EntryBlocks {
   largeBlock(h: number): number {
     const meta = this.meta(h);
     if ((meta & LARGE) === 0) return 0;
-    return this.arena.i32[h >>> SEGMENT_SHIFT][this.largeWord(h, meta)];
+    return this.arena.i32[segmentOf(h)][this.largeWord(h, meta)];
   }
 
   private largeWord(h: number, meta: number): number {
-    const w = (h & OFFSET_MASK) << 2;
-    return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta) + 3) >> 2);
+    const w = wordIndex(h);
+    return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[segmentOf(h)], w, meta) + 3) >> 2);
   }
 
   /**
@@ -224,8 +224,8 @@ export class EntryBlocks {
     const large = (meta & LARGE) !== 0;
     const block = given !== 0 ? given : large ? arena.allocate(length) : 0;
     const h = arena.allocate(large ? ((header + keyBytes + 3) & ~3) + 4 : header + keyBytes + length);
-    const segment = h >>> SEGMENT_SHIFT;
-    const base = (h & OFFSET_MASK) << 4;
+    const segment = segmentOf(h);
+    const base = byteIndex(h);
     const i32 = arena.i32[segment];
     const w = base >> 2;
     i32[w + WORD_HASH] = hash;
@@ -235,9 +235,9 @@ export class EntryBlocks {
     const at = base + header + keyBytes;
     if (large) {
       i32[(at + 3) >> 2] = block;
-      this.vBuf = arena.buf[block >>> SEGMENT_SHIFT];
-      this.vView = arena.view[block >>> SEGMENT_SHIFT];
-      this.vStart = (block & OFFSET_MASK) << 4;
+      this.vBuf = arena.buf[segmentOf(block)];
+      this.vView = arena.view[segmentOf(block)];
+      this.vStart = byteIndex(block);
     } else {
       this.vBuf = arena.buf[segment];
       this.vView = arena.view[segment];
@@ -253,8 +253,8 @@ export class EntryBlocks {
    */
   protected overwrite(old: number, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
-    const segment = old >>> SEGMENT_SHIFT;
-    const base = (old & OFFSET_MASK) << 4;
+    const segment = segmentOf(old);
+    const base = byteIndex(old);
     const i32 = arena.i32[segment];
     const w = base >> 2;
     const meta = i32[w + WORD_META];
@@ -276,8 +276,8 @@ export class EntryBlocks {
   /** Resizes a LARGE string to a length that is also LARGE. Bytes beyond the old length are undefined. */
   protected resizeLarge(h: number, block: number, oldBytes: number, newBytes: number): void {
     const arena = this.arena;
-    const i32 = arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     arena.willChange(h);
     if (arena.fits(block, newBytes) && !arena.isPinned(block)) {
       arena.willChange(block);
@@ -285,11 +285,11 @@ export class EntryBlocks {
       // Over-allocate for a growing string, to amortize the copying over repeated APPENDs.
       const capacity = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
       const next = arena.allocate(capacity);
-      arena.buf[block >>> SEGMENT_SHIFT].copy(
-        arena.buf[next >>> SEGMENT_SHIFT],
-        (next & OFFSET_MASK) << 4,
-        (block & OFFSET_MASK) << 4,
-        ((block & OFFSET_MASK) << 4) + Math.min(oldBytes, newBytes),
+      arena.buf[segmentOf(block)].copy(
+        arena.buf[segmentOf(next)],
+        byteIndex(next),
+        byteIndex(block),
+        byteIndex(block) + Math.min(oldBytes, newBytes),
       );
       i32[this.largeWord(h, i32[w + WORD_META])] = next;
       arena.release(block);
@@ -301,26 +301,24 @@ export class EntryBlocks {
 
   /** Returns the root handle of a structure. */
   structure(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_VALUE];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_VALUE];
   }
 
   /** Returns the encoding number of a structure, 0 … 7. */
   encodingOf(h: number): number {
-    return (
-      (this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK
-    );
+    return (this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
   }
 
   /** Returns the size class (key-sizes.ts) of an entry of any type. */
   sizeClassOf(h: number): number {
     if (this.typeOf(h) === TYPE_STRING) return sizeClass(this.valueBytes(h));
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
   }
 
   /** Stores the root, encoding and size class of a structure in its entry. Returns the previous size class. */
   protected writeStructure(h: number, root: number, encoding: number, sizeClass: number): number {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     const old = i32[w + WORD_CLOCK];
     const word = (old & CLOCK_MASK) | (encoding << ENCODING_SHIFT) | (sizeClass << SIZE_CLASS_SHIFT);
     if (i32[w + WORD_VALUE] === root && word === old) return sizeClass;
@@ -346,13 +344,13 @@ export class EntryBlocks {
     const meta = (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
     const header = headerBytesOf(meta);
     const h = this.arena.allocate(header + keyBytes);
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     i32[w + WORD_HASH] = hash;
     const word = (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT) | (sizeClass << SIZE_CLASS_SHIFT);
     writeHeader(i32, w, meta, word, keyBytes, root);
     if (expiry >= 0) writeExpiry(i32, w, expiry);
-    this.copyTo(kBuf, kStart, h >>> SEGMENT_SHIFT, (w << 2) + header, keyBytes);
+    this.copyTo(kBuf, kStart, segmentOf(h), (w << 2) + header, keyBytes);
     return h;
   }
 
@@ -362,7 +360,7 @@ export class EntryBlocks {
   moveValueBlock(h: number, mover: BlockMover): void {
     const meta = this.meta(h);
     if (this.typeOf(h) !== TYPE_STRING) mover.moveAt(h, WORD_VALUE);
-    else if ((meta & LARGE) !== 0) mover.moveAt(h, this.largeWord(h, meta) - ((h & OFFSET_MASK) << 2));
+    else if ((meta & LARGE) !== 0) mover.moveAt(h, this.largeWord(h, meta) - wordIndex(h));
   }
 
   /**

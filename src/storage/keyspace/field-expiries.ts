@@ -11,7 +11,7 @@
  *              expiry time of its fields, and word 3 of its root is the entry of its key.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { HASH_ENCODING, type Hashes } from '../types/hashes/hash-value.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import {
@@ -44,8 +44,8 @@ export class FieldExpiries extends DatabaseExpiries {
 
   /** Returns the root of the hash in entry `h` if its fields have expiry times, else 0. */
   private timedRoot(h: number): number {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     if (((i32[w + WORD_META] >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_HASH) return 0;
     return ((i32[w + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK) === TIMED ? i32[w + WORD_VALUE] : 0;
   }
@@ -54,7 +54,7 @@ export class FieldExpiries extends DatabaseExpiries {
   attach(db: number, h: number): void {
     const root = this.timedRoot(h);
     if (root === 0) return;
-    const fieldHeap = this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_HEAP];
+    const fieldHeap = this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_HEAP];
     this.addHash(db, h, root, this.hashes.fields.heap.firstExpiry(fieldHeap));
   }
 
@@ -69,19 +69,19 @@ export class FieldExpiries extends DatabaseExpiries {
     const root = this.timedRoot(h);
     if (root === 0) return;
     this.arena.willChange(root);
-    this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;
+    this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY] = h;
     if (this.heap.positionOf(root) >= 0) super.moved(db, root);
   }
 
   private addHash(db: number, h: number, root: number, expiry: number): void {
     this.arena.willChange(root);
-    this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;
+    this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY] = h;
     this.add(db, expiry, root);
   }
 
   private removeHash(db: number, root: number): void {
-    const i32 = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = ((root & OFFSET_MASK) << 2) + ROOT_POSITION;
+    const i32 = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root) + ROOT_POSITION;
     if (i32[at] < 0) return;
     this.remove(db, i32[at]);
     this.arena.willChange(root);
@@ -103,7 +103,7 @@ export class FieldExpiries extends DatabaseExpiries {
       hashes.makeUntimed();
       return;
     }
-    const position = this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_POSITION];
+    const position = this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_POSITION];
     if (position < 0) this.addHash(db, h, root, expiry);
     else if (this.expiryAt(db, position) !== expiry) this.update(db, position, expiry);
   }
@@ -111,15 +111,15 @@ export class FieldExpiries extends DatabaseExpiries {
   /** Returns the entry of the hash that contains the field with the earliest expiry time, or 0. */
   override firstEntry(db: number): number {
     const root = super.firstEntry(db);
-    return root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + ROOT_ENTRY];
+    return root === 0 ? 0 : this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY];
   }
 
   override check(db: number): void {
     super.check(db);
     for (let position = 0; position < this.count(db); position++) {
       const root = this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
-      const i32 = this.arena.i32[root >>> SEGMENT_SHIFT];
-      const w = (root & OFFSET_MASK) << 2;
+      const i32 = this.arena.i32[segmentOf(root)];
+      const w = wordIndex(root);
       if (this.timedRoot(i32[w + ROOT_ENTRY]) !== root)
         throw new Error(`field expiry times: root ${root} is not the value of its entry`);
       if (this.hashes.fields.heap.firstExpiry(i32[w + ROOT_HEAP]) !== this.expiryAt(db, position))

@@ -23,7 +23,7 @@
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
 import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { compareBytes } from '../types/sorted-sets/score-range.ts';
@@ -208,13 +208,13 @@ export class KeyIndex {
     if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
       return this.reset();
     const entry = arena.allocate(bytes);
-    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
-    const at = (entry & OFFSET_MASK) << 2;
+    const i32 = arena.i32[segmentOf(entry)];
+    const at = wordIndex(entry);
     i32[at + ENTRY.hash] = hash;
     i32[at + ENTRY.keyBytes] = end - start;
     i32[at + ENTRY.next] = 0;
     i32[at + ENTRY.stamp] = this.stamp;
-    copyInto(arena.buf[entry >>> SEGMENT_SHIFT], (at << 2) + KEY_AT, buf, start, end - start);
+    copyInto(arena.buf[segmentOf(entry)], (at << 2) + KEY_AT, buf, start, end - start);
     table.insert((words[TABLE] ||= table.create()), hash, entry);
     const last = words[LAST];
     if (last === 0) words[FIRST] = entry;
@@ -238,21 +238,21 @@ export class KeyIndex {
   }
 
   private word(entry: number, at: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + at];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + at];
   }
 
   private setWord(entry: number, at: number, value: number): void {
-    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + at] = value;
+    this.arena.i32[segmentOf(entry)][wordIndex(entry) + at] = value;
   }
 
   private keyOf(entry: number): QueuedKey {
     const { arena } = this;
-    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
-    const at = (entry & OFFSET_MASK) << 2;
+    const i32 = arena.i32[segmentOf(entry)];
+    const at = wordIndex(entry);
     const start = (at << 2) + KEY_AT;
     return {
       hash: i32[at + ENTRY.hash],
-      buf: arena.buf[entry >>> SEGMENT_SHIFT],
+      buf: arena.buf[segmentOf(entry)],
       start,
       end: start + i32[at + ENTRY.keyBytes],
     };
@@ -340,9 +340,9 @@ export class KeyIndex {
 
   private hasPrefix(buf: Buffer, start: number, end: number): boolean {
     const block = this.words[PREFIXES];
-    const i32 = this.arena.i32[block >>> SEGMENT_SHIFT];
-    const bytes = this.arena.buf[block >>> SEGMENT_SHIFT];
-    const at = (block & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(block)];
+    const bytes = this.arena.buf[segmentOf(block)];
+    const at = wordIndex(block);
     for (let low = 0, high = i32[at]; low < high; ) {
       const middle = (low + high) >> 1;
       const from = (at << 2) + i32[at + 1 + middle];

@@ -22,7 +22,7 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
@@ -196,8 +196,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   private forgetExpiry(db: number, h: number): void {
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     const meta = i32[w + WORD_META];
     if ((meta & HAS_EXPIRY) !== 0) this.expiries.remove(db, i32[w + WORD_HEAP_POSITION]);
     if (((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_HASH) this.fieldExpiries.detach(db, h);
@@ -405,8 +405,8 @@ export class Keyspace extends EntryBlocks {
    */
   setExpiry(db: number, h: number, expiry: number): number {
     if (this.index?.isFollowing === true) this.markChange(db, h);
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const w = (h & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
     const meta = i32[w + WORD_META];
     if (expiry < 0) return (meta & HAS_EXPIRY) === 0 ? h : this.reshape(db, h, expiry);
     if (!canHoldExpiry(meta, expiry)) return this.reshape(db, h, expiry);

@@ -7,7 +7,7 @@
  * another thread is changing causes at worst a load from the wrong address.
  */
 
-import { OFFSET_MASK } from '../../../native-free-shm/memory/arena-layout.ts';
+import { wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
 import {
   headerBytesOf,
@@ -77,7 +77,7 @@ export class Prefetcher {
     for (let i = 0; i < count; i++) {
       const bucket = buckets[i];
       const words = guessWords(spaces[i].arena.i32, bucket);
-      if (words !== undefined) seen ^= words[(bucket & OFFSET_MASK) << 2];
+      if (words !== undefined) seen ^= words[wordIndex(bucket)];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
     // This loop contains only loads, so the CPU overlaps them. It reads half a cache line past the start of the entry,
@@ -85,14 +85,14 @@ export class Prefetcher {
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       const words = guessWords(spaces[i].arena.i32, entry);
-      if (words !== undefined) seen ^= words[((entry & OFFSET_MASK) << 2) + LINE_WORDS / 2];
+      if (words !== undefined) seen ^= words[wordIndex(entry) + LINE_WORDS / 2];
     }
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       buckets[i] = 0;
       const words = guessWords(spaces[i].arena.i32, entry);
       if (entry === 0 || words === undefined) continue;
-      const at = (entry & OFFSET_MASK) << 2;
+      const at = wordIndex(entry);
       const meta = words[at + WORD_META];
       if ((meta & NOT_STRING) !== 0) {
         buckets[i] = words[at + WORD_VALUE];
@@ -111,7 +111,7 @@ export class Prefetcher {
       const root = buckets[i];
       const words = guessWords(spaces[i].arena.i32, root);
       if (root === 0 || words === undefined) continue;
-      const at = (root & OFFSET_MASK) << 2;
+      const at = wordIndex(root);
       seen ^= words[at] ^ words[at + LINE_WORDS];
     }
     return seen;

@@ -15,7 +15,7 @@
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
@@ -202,22 +202,18 @@ export class SlotIndex {
    */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
-    const w = (h & OFFSET_MASK) << 2;
+    const w = wordIndex(h);
     const start = (w << 2) + headerBytesOf(meta);
-    return slotOf(
-      this.arena.buf[h >>> SEGMENT_SHIFT],
-      start,
-      start + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta),
-    );
+    return slotOf(this.arena.buf[segmentOf(h)], start, start + keyBytesOf(this.arena.i32[segmentOf(h)], w, meta));
   }
 
   private word(block: number, at: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + at];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + at];
   }
 
   private setWord(directory: number, at: number, value: number): void {
     this.arena.willChangePart(directory, at * 4, 4);
-    this.arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + at] = value;
+    this.arena.i32[segmentOf(directory)][wordIndex(directory) + at] = value;
   }
 
   /**

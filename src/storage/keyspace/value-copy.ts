@@ -4,7 +4,7 @@
  */
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
@@ -93,7 +93,7 @@ export class ValueCopy {
     view.open(this.source.word);
     requireCapacity(to, view.bytes);
     const root = (this.value.root = to.arena.allocate(view.bytes));
-    view.buf.copy(to.arena.buf[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 4, view.byte, view.byte + view.bytes);
+    view.buf.copy(to.arena.buf[segmentOf(root)], byteIndex(root), view.byte, view.byte + view.bytes);
     this.isRead = true;
   }
 

@@ -8,7 +8,7 @@
  * Invariant 1: the list is read and modified only under the shard's latch.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Hashes } from '../types/hashes/hash-value.ts';
 import type { Lists } from '../types/lists/list-value.ts';
@@ -101,8 +101,8 @@ export class Values {
     this.arena.account = NO_KEY;
     const node = this.arena.allocate(NODE_BYTES);
     this.arena.account = account;
-    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
-    const w = (node & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(node)];
+    const w = wordIndex(node);
     i32[w] = this.roots[this.firstDropped];
     i32[w + 1] = root;
     i32[w + 2] = type | (account << ACCOUNT_SHIFT);
@@ -115,8 +115,8 @@ export class Values {
   freeStep(budget: number): boolean {
     const node = this.roots[this.firstDropped];
     if (node === 0) return false;
-    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
-    const w = (node & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(node)];
+    const w = wordIndex(node);
     const type = i32[w + 2] & TYPE_BITS;
     this.arena.account = i32[w + 2] >>> ACCOUNT_SHIFT;
     const isLarger = this.kind(type).releaseStep(i32[w + 1], i32[w + 3], budget);
@@ -133,8 +133,8 @@ export class Values {
    */
   detachFromAccounts(): void {
     for (let node = this.roots[this.firstDropped]; node !== 0; ) {
-      const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
-      const w = (node & OFFSET_MASK) << 2;
+      const i32 = this.arena.i32[segmentOf(node)];
+      const w = wordIndex(node);
       i32[w + 2] &= TYPE_BITS;
       node = i32[w];
     }

@@ -24,7 +24,7 @@
  */
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { InterestMemory } from './interest-memory.ts';
@@ -83,11 +83,11 @@ export class InterestTable {
   }
 
   word(h: number, word: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
   }
 
   setWord(h: number, word: number, value: number): void {
-    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word] = value;
+    this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
   }
 
   // ---- entries
@@ -113,7 +113,7 @@ export class InterestTable {
     this.setWord(h, 0, hash);
     this.setWord(h, KEY_BYTES, end - start);
     this.setWord(h, DB, db);
-    buf.copy(arena.buf[h >>> SEGMENT_SHIFT], ((h & OFFSET_MASK) << 4) + ENTRY_BYTES, start, end);
+    buf.copy(arena.buf[segmentOf(h)], byteIndex(h) + ENTRY_BYTES, start, end);
     table.insert(roots[db], hash, h);
     return h;
   }
@@ -128,9 +128,9 @@ export class InterestTable {
 
   /** Returns the keyspace entry of the same key in database `db`, or 0 if it is absent. */
   keyOf(h: number, db: number): number {
-    const start = ((h & OFFSET_MASK) << 4) + ENTRY_BYTES;
+    const start = byteIndex(h) + ENTRY_BYTES;
     const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
-    return this.ks.find(db, this.word(h, 0), this.arena.buf[h >>> SEGMENT_SHIFT], start, end);
+    return this.ks.find(db, this.word(h, 0), this.arena.buf[segmentOf(h)], start, end);
   }
 
   private isExpired(key: number, nowMs: number): boolean {

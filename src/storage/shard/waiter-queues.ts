@@ -23,7 +23,7 @@
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
 import {
   DB,
@@ -136,8 +136,8 @@ export class WaiterQueues {
     table.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
     table.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
     table.setWord(h, ARGC, args.count);
-    const to = arena.buf[h >>> SEGMENT_SHIFT];
-    let at = ((h & OFFSET_MASK) << 4) + (HEADER_WORDS + args.count) * 4;
+    const to = arena.buf[segmentOf(h)];
+    let at = byteIndex(h) + (HEADER_WORDS + args.count) * 4;
     for (let i = 0; i < args.count; i++) {
       table.setWord(h, HEADER_WORDS + i, args.length(i));
       copyInto(to, at, args.buf, args.starts[i], args.length(i));
@@ -302,11 +302,11 @@ export class WaiterQueues {
     const { table } = this;
     const count = table.word(request, ARGC);
     args.grow(count);
-    args.buf = this.arena.buf[request >>> SEGMENT_SHIFT];
+    args.buf = this.arena.buf[segmentOf(request)];
     args.count = count;
     args.frameStart = args.frameEnd = -1;
     args.located = 0;
-    let at = ((request & OFFSET_MASK) << 4) + (HEADER_WORDS + count) * 4;
+    let at = byteIndex(request) + (HEADER_WORDS + count) * 4;
     for (let i = 0; i < count; i++) {
       args.starts[i] = at;
       at += table.word(request, HEADER_WORDS + i);

@@ -1,6 +1,6 @@
 /** Makes an existing key look like one of another type, for the type checks of commands. */
 
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/storage/keyspace/entry.ts';
 import type { InProcess } from './in-process.ts';
 
@@ -10,7 +10,7 @@ export function makeForeign(server: InProcess, key: string): void {
     ks.forEach(0, (h) => {
       ks.key(h);
       if (ks.kBuf.toString('latin1', ks.kStart, ks.kEnd) !== key) return;
-      ks.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_META] |= TYPE_LIST << TYPE_SHIFT;
+      ks.arena.i32[segmentOf(h)][wordIndex(h) + WORD_META] |= TYPE_LIST << TYPE_SHIFT;
     });
   }
 }

@@ -16,7 +16,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { Text } from '../text/compact-text.ts';
 
 export const TEXT = { bytes: 0, references: 1, documentBytes: 2 } as const;
@@ -60,7 +60,7 @@ export function nodesInText({ buf, start, end }: Text): number[] {
 
 /** Returns the offset of a text block's text in its segment. */
 function textStart(block: number): number {
-  return ((block & OFFSET_MASK) << 4) + TEXT_HEADER_BYTES;
+  return byteIndex(block) + TEXT_HEADER_BYTES;
 }
 
 /** Reads and writes the words and texts of blocks in one arena. The shard's latch must be held. */
@@ -72,12 +72,12 @@ export class Blocks {
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
   /**
@@ -85,14 +85,14 @@ export class Blocks {
    * copy-on-write).
    */
   changeWords(block: number, first: number, end: number): Int32Array {
-    const at = (block & OFFSET_MASK) << 2;
+    const at = wordIndex(block);
     if (end > first) this.arena.willChangePart(block, first << 2, (end - first) << 2);
-    return this.arena.i32[block >>> SEGMENT_SHIFT].subarray(at + first, at + end);
+    return this.arena.i32[segmentOf(block)].subarray(at + first, at + end);
   }
 
   text(block: number): Text {
     const start = textStart(block);
-    return { buf: this.arena.buf[block >>> SEGMENT_SHIFT], start, end: start + this.word(block, TEXT.bytes) };
+    return { buf: this.arena.buf[segmentOf(block)], start, end: start + this.word(block, TEXT.bytes) };
   }
 
   /**
@@ -107,11 +107,11 @@ export class Blocks {
       if (block !== 0) arena.release(block);
       block = arena.allocate(TEXT_HEADER_BYTES + bytes);
     }
-    const words = arena.i32[block >>> SEGMENT_SHIFT];
-    const at = (block & OFFSET_MASK) << 2;
+    const words = arena.i32[segmentOf(block)];
+    const at = wordIndex(block);
     words[at + TEXT.bytes] = words[at + TEXT.documentBytes] = bytes;
     words[at + TEXT.references] = references;
-    copyInto(arena.buf[block >>> SEGMENT_SHIFT], textStart(block), buf, start, bytes);
+    copyInto(arena.buf[segmentOf(block)], textStart(block), buf, start, bytes);
     return block;
   }
 

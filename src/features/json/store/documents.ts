@@ -3,7 +3,7 @@
  * defragmentation. See blocks.ts for the layout.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -187,7 +187,7 @@ export class Documents extends Blocks implements ValueKind {
 
   /** Returns the nodes that a text block refers to. */
   nodesIn(block: number): number[] {
-    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
+    const buf = this.arena.buf[segmentOf(block)];
     return this.referencesIn(block).map((at) => referenceAt(buf, at));
   }
 
@@ -265,7 +265,7 @@ export class Documents extends Blocks implements ValueKind {
   defragment(block: number, mover: BlockMover): boolean {
     if (this.word(block, TEXT.references) === 0) return false;
     const offsets = this.referencesIn(block);
-    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
+    const buf = this.arena.buf[segmentOf(block)];
     return mover.repeat((i) => {
       if (i >= offsets.length) return 0;
       const old = referenceAt(buf, offsets[i]);

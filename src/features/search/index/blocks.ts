@@ -3,7 +3,7 @@
  * need no copy-on-write notification (`willChange`).
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 
 /** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */
 export class Blocks {
@@ -14,33 +14,33 @@ export class Blocks {
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
   }
 
   setWord(block: number, index: number, value: number): void {
-    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
   /** `index` counts doubles. */
   double(block: number, index: number): number {
-    return this.arena.f64[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 1) + index];
+    return this.arena.f64[segmentOf(block)][doubleIndex(block) + index];
   }
 
   setDouble(block: number, index: number, value: number): void {
-    this.arena.f64[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 1) + index] = value;
+    this.arena.f64[segmentOf(block)][doubleIndex(block) + index] = value;
   }
 
   /** Returns the segment buffer that contains the block. The block starts at byte `startOf(block)`. */
   bufferOf(block: number): Buffer {
-    return this.arena.buf[block >>> SEGMENT_SHIFT];
+    return this.arena.buf[segmentOf(block)];
   }
 
   viewOf(block: number): DataView {
-    return this.arena.view[block >>> SEGMENT_SHIFT];
+    return this.arena.view[segmentOf(block)];
   }
 
   startOf(block: number): number {
-    return (block & OFFSET_MASK) << 4;
+    return byteIndex(block);
   }
 
   /** Returns the capacity of a block in 32-bit words, or 0 for the null handle 0. */

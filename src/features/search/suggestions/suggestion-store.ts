@@ -11,7 +11,7 @@
 
 import { joinBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LEX_END, LexRange } from '../../../storage/types/sorted-sets/score-range.ts';
@@ -96,7 +96,7 @@ export class SuggestionStore implements ValueKind {
    * the members.
    */
   nameOf(entry: number): string {
-    const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
+    const buf = this.arena.buf[segmentOf(entry)];
     const start = this.index.memberStart(entry);
     return buf.toString('latin1', start, buf.indexOf(0, buf.indexOf(0, start) + 1) + 1);
   }
@@ -133,15 +133,15 @@ export class SuggestionStore implements ValueKind {
 
   /** Returns a view of an entry's member, valid until the dictionary changes. */
   member(entry: number): Buffer {
-    return this.arena.buf[entry >>> SEGMENT_SHIFT].subarray(this.index.memberStart(entry), this.endOf(entry));
+    return this.arena.buf[segmentOf(entry)].subarray(this.index.memberStart(entry), this.endOf(entry));
   }
 
   scoreOf(entry: number): number {
-    return this.arena.view[entry >>> SEGMENT_SHIFT].getFloat32(this.endOf(entry) - SCORE_BYTES, true);
+    return this.arena.view[segmentOf(entry)].getFloat32(this.endOf(entry) - SCORE_BYTES, true);
   }
 
   letterCount(entry: number): number {
-    return this.arena.view[entry >>> SEGMENT_SHIFT].getUint16(this.endOf(entry) - TAIL_BYTES, true);
+    return this.arena.view[segmentOf(entry)].getUint16(this.endOf(entry) - TAIL_BYTES, true);
   }
 
   /**

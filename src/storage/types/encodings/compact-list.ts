@@ -16,7 +16,7 @@
 
 import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 import {
   backBytes,
@@ -95,7 +95,7 @@ export class CompactList {
   /** Creates an empty list with space for `bytes`. Its lead is undefined. */
   create(bytes: number = EMPTY_COMPACT_BYTES): number {
     const h = this.arena.allocate(this.lead + Math.max(bytes, EMPTY_COMPACT_BYTES));
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const view = this.arena.view[segmentOf(h)];
     const base = this.firstBase(h);
     view.setUint32(base, EMPTY_COMPACT_BYTES, true);
     view.setUint16(base + 4, 0, true);
@@ -106,35 +106,35 @@ export class CompactList {
   /** Creates a list by copying the listpack bytes[start, end), which must be valid (`isValidCompactList`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(this.lead + end - start);
-    bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], this.firstBase(h), start, end);
+    bytes.copy(this.arena.buf[segmentOf(h)], this.firstBase(h), start, end);
     return h;
   }
 
   /** Returns the byte position of the list in its segment's buffer. */
   base(h: number): number {
-    const base = ((h & OFFSET_MASK) << 4) + this.lead;
-    return this.hasGap ? base + this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] : base;
+    const base = byteIndex(h) + this.lead;
+    return this.hasGap ? base + this.arena.i32[segmentOf(h)][(base >> 2) - 1] : base;
   }
 
   /** Initializes the gap of a new block to 0, and returns its `base`. */
   private firstBase(h: number): number {
-    const base = ((h & OFFSET_MASK) << 4) + this.lead;
-    if (this.hasGap) this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] = 0;
+    const base = byteIndex(h) + this.lead;
+    if (this.hasGap) this.arena.i32[segmentOf(h)][(base >> 2) - 1] = 0;
     return base;
   }
 
   /** Returns the number of bytes from `base` to the end of the block. */
   protected capacityFrom(h: number, base: number): number {
-    return this.arena.blockBytes(h) - (base - ((h & OFFSET_MASK) << 4));
+    return this.arena.blockBytes(h) - (base - byteIndex(h));
   }
 
   /** Returns the bytes of the list without its lead. */
   bytes(h: number): number {
-    return this.arena.view[h >>> SEGMENT_SHIFT].getUint32(this.base(h), true);
+    return this.arena.view[segmentOf(h)].getUint32(this.base(h), true);
   }
 
   count(h: number): number {
-    const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
+    const count = this.arena.view[segmentOf(h)].getUint16(this.base(h) + 4, true);
     if (count !== UNKNOWN_COUNT) return count;
     let elements = 0;
     for (let at = this.first(h); at !== 0; at = this.next(h, at)) elements++;
@@ -143,7 +143,7 @@ export class CompactList {
 
   /** Returns the offset of the first element, or 0 if the list is empty. */
   first(h: number): number {
-    return this.arena.u8[h >>> SEGMENT_SHIFT][this.base(h) + HEADER_BYTES] === END ? 0 : HEADER_BYTES;
+    return this.arena.u8[segmentOf(h)][this.base(h) + HEADER_BYTES] === END ? 0 : HEADER_BYTES;
   }
 
   last(h: number): number {
@@ -153,7 +153,7 @@ export class CompactList {
   /** Returns the offset of the element `count` places further on, or 0 if there is none. */
   next(h: number, at: number, count = 1): number {
     const base = this.base(h);
-    const p = skipElements(this.arena.u8[h >>> SEGMENT_SHIFT], base + at, count);
+    const p = skipElements(this.arena.u8[segmentOf(h)], base + at, count);
     return p === 0 ? 0 : p - base;
   }
 
@@ -164,7 +164,7 @@ export class CompactList {
   /** Returns the offset of the element that ends at `at`, or 0 if there is none. */
   private before(h: number, at: number): number {
     if (at === HEADER_BYTES) return 0;
-    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const u8 = this.arena.u8[segmentOf(h)];
     const end = this.base(h) + at - 1;
     let length = 0;
     for (let i = 0, scale = 1; ; i++, scale *= 128) {
@@ -177,7 +177,7 @@ export class CompactList {
 
   /** Returns the offset of element `index`, counted from the end if negative, or 0 if there is none. */
   seek(h: number, index: number): number {
-    const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
+    const count = this.arena.view[segmentOf(h)].getUint16(this.base(h) + 4, true);
     if (count !== UNKNOWN_COUNT) {
       if (index >= count || index < -count) return 0;
       if (index >= 0 && index > count >> 1) index -= count;
@@ -196,7 +196,7 @@ export class CompactList {
 
   /** Fills the registers with the element at `at`. */
   read(h: number, at: number): void {
-    const segment = h >>> SEGMENT_SHIFT;
+    const segment = segmentOf(h);
     const u8 = this.arena.u8[segment];
     const p = this.base(h) + at;
     const first = u8[p];
@@ -216,7 +216,7 @@ export class CompactList {
    * beyond ±2^53.
    */
   integerAt(h: number, at: number): number {
-    return integerOf(this.arena.view[h >>> SEGMENT_SHIFT], this.base(h) + at);
+    return integerOf(this.arena.view[segmentOf(h)], this.base(h) + at);
   }
 
   private readString(segment: number, start: number, length: number): void {
@@ -267,7 +267,7 @@ export class CompactList {
    */
   find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
-    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
     this.measure(bytes, start, end);
     const encoding = this.encoding;
@@ -290,7 +290,7 @@ export class CompactList {
   findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
-      const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+      const u8 = this.arena.u8[segmentOf(h)];
       const p = this.base(h) + near;
       if (u8[p] === this.firstByte() && this.sameElement(h, u8, p, this.encoding, bytes, start, end - start))
         return near;
@@ -325,20 +325,18 @@ export class CompactList {
       case 0:
         return true;
       case STRING_6:
-        return sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 1, bytes, start, length);
+        return sameBytes(this.arena.buf[segmentOf(h)], p + 1, bytes, start, length);
       case STRING_12:
-        return (
-          u8[p + 1] === (length & 255) && sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 2, bytes, start, length)
-        );
+        return u8[p + 1] === (length & 255) && sameBytes(this.arena.buf[segmentOf(h)], p + 2, bytes, start, length);
       case STRING_32:
         return (
-          this.arena.view[h >>> SEGMENT_SHIFT].getUint32(p + 1, true) === length &&
-          sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 5, bytes, start, length)
+          this.arena.view[segmentOf(h)].getUint32(p + 1, true) === length &&
+          sameBytes(this.arena.buf[segmentOf(h)], p + 5, bytes, start, length)
         );
       case INT_13:
         return u8[p + 1] === (this.integer & 255);
     }
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const view = this.arena.view[segmentOf(h)];
     if (encoding !== INT_64) return integerOf(view, p) === this.integer;
     return view.getInt32(p + 1, true) === this.low && view.getInt32(p + 5, true) === this.high;
   }
@@ -366,7 +364,7 @@ export class CompactList {
     if (!isShortText(bytes, start, end)) return false;
     const length = end - start;
     const arena = this.arena;
-    const view = arena.view[h >>> SEGMENT_SHIFT];
+    const view = arena.view[segmentOf(h)];
     const base = this.base(h);
     const total = view.getUint32(base, true);
     if (total + length + 2 > this.capacityFrom(h, base)) return false;
@@ -376,7 +374,7 @@ export class CompactList {
     const behind = p + length + 2;
     arena.willChange(h);
     if (at === total - 1) view.setUint8(behind, END);
-    else moveWithin(arena.buf[h >>> SEGMENT_SHIFT], behind, p, base + total);
+    else moveWithin(arena.buf[segmentOf(h)], behind, p, base + total);
     view.setUint32(base, total + length + 2, true);
     writeShortText(view, p, bytes, start, end);
     const count = view.getUint16(base + 4, true);
@@ -414,7 +412,7 @@ export class CompactList {
   }
 
   private exchange(h: number, at: number, size: number, bytes: Buffer, start: number, end: number): number {
-    const old = elementBytes(this.arena.u8[h >>> SEGMENT_SHIFT], this.base(h) + at);
+    const old = elementBytes(this.arena.u8[segmentOf(h)], this.base(h) + at);
     if (size > old) {
       h = this.open(h, at, size - old);
     } else {
@@ -431,7 +429,7 @@ export class CompactList {
    * unless `atEnd` is true.
    */
   remove(h: number, at: number, count = 1): number {
-    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
     let p = base + at;
     let removed = 0;
@@ -440,7 +438,7 @@ export class CompactList {
       removed++;
     }
     if (removed === 0) return h;
-    const many = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(base + 4, true) === UNKNOWN_COUNT;
+    const many = this.arena.view[segmentOf(h)].getUint16(base + 4, true) === UNKNOWN_COUNT;
     this.arena.willChange(h);
     this.close(h, at, p - base - at);
     if (many) this.recount(h);
@@ -450,47 +448,46 @@ export class CompactList {
 
   /** Returns true if `at` is the end of the list. */
   atEnd(h: number, at: number): boolean {
-    return this.arena.u8[h >>> SEGMENT_SHIFT][this.base(h) + at] === END;
+    return this.arena.u8[segmentOf(h)][this.base(h) + at] === END;
   }
 
   /** Makes space for `size` bytes at `at` (0 means the end), in a new block if necessary. Returns the list. */
   protected open(h: number, at: number, size: number): number {
     const arena = this.arena;
     const base = this.base(h);
-    const total = arena.view[h >>> SEGMENT_SHIFT].getUint32(base, true);
+    const total = arena.view[segmentOf(h)].getUint32(base, true);
     if (at === 0) at = total - 1;
     this.writeOffset = at;
     if (total + size <= this.capacityFrom(h, base)) {
       arena.willChange(h);
-      moveWithin(arena.buf[h >>> SEGMENT_SHIFT], base + at + size, base + at, base + total);
-      arena.view[h >>> SEGMENT_SHIFT].setUint32(base, total + size, true);
+      moveWithin(arena.buf[segmentOf(h)], base + at + size, base + at, base + total);
+      arena.view[segmentOf(h)].setUint32(base, total + size, true);
       return h;
     }
     const next = arena.allocate(this.lead + total + size);
     this.copyLead(h, next);
     const nextBase = this.firstBase(next);
-    const from = arena.buf[h >>> SEGMENT_SHIFT];
-    const to = arena.buf[next >>> SEGMENT_SHIFT];
+    const from = arena.buf[segmentOf(h)];
+    const to = arena.buf[segmentOf(next)];
     from.copy(to, nextBase, base, base + at);
     from.copy(to, nextBase + at + size, base + at, base + total);
-    arena.view[next >>> SEGMENT_SHIFT].setUint32(nextBase, total + size, true);
+    arena.view[segmentOf(next)].setUint32(nextBase, total + size, true);
     arena.release(h);
     return next;
   }
 
   private copyLead(from: number, to: number): void {
-    const source = this.arena.i32[from >>> SEGMENT_SHIFT];
-    const target = this.arena.i32[to >>> SEGMENT_SHIFT];
-    for (let i = 0; i < this.lead >> 2; i++)
-      target[((to & OFFSET_MASK) << 2) + i] = source[((from & OFFSET_MASK) << 2) + i];
+    const source = this.arena.i32[segmentOf(from)];
+    const target = this.arena.i32[segmentOf(to)];
+    for (let i = 0; i < this.lead >> 2; i++) target[wordIndex(to) + i] = source[wordIndex(from) + i];
   }
 
   /** Removes `size` bytes at `at`; the caller has called willChange. */
   private close(h: number, at: number, size: number): void {
     const base = this.base(h);
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const view = this.arena.view[segmentOf(h)];
     const total = view.getUint32(base, true);
-    moveWithin(this.arena.buf[h >>> SEGMENT_SHIFT], base + at, base + at + size, base + total);
+    moveWithin(this.arena.buf[segmentOf(h)], base + at, base + at + size, base + total);
     view.setUint32(base, total - size, true);
   }
 
@@ -507,29 +504,24 @@ export class CompactList {
     const next = arena.allocate(bytes);
     const start = this.base(h);
     this.copyLead(h, next);
-    arena.buf[h >>> SEGMENT_SHIFT].copy(
-      arena.buf[next >>> SEGMENT_SHIFT],
-      this.firstBase(next),
-      start,
-      start + bytes - this.lead,
-    );
+    arena.buf[segmentOf(h)].copy(arena.buf[segmentOf(next)], this.firstBase(next), start, start + bytes - this.lead);
     arena.release(h);
     return next;
   }
 
   protected changeCount(h: number, change: number): void {
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const view = this.arena.view[segmentOf(h)];
     const at = this.base(h) + 4;
     const count = view.getUint16(at, true);
     if (count !== UNKNOWN_COUNT) view.setUint16(at, Math.min(count + change, UNKNOWN_COUNT), true);
   }
 
   protected recount(h: number): void {
-    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
     let count = 0;
     for (let p = base + HEADER_BYTES; u8[p] !== END && count < UNKNOWN_COUNT; p += elementBytes(u8, p)) count++;
-    this.arena.view[h >>> SEGMENT_SHIFT].setUint16(base + 4, count, true);
+    this.arena.view[segmentOf(h)].setUint16(base + 4, count, true);
   }
 
   /** Chooses the encoding of an element to be written; returns the bytes of the whole element. */
@@ -584,7 +576,7 @@ export class CompactList {
 
   /** Writes the measured element at `writeOffset`. */
   protected writeElement(h: number, bytes: Buffer, start: number, end: number): void {
-    const segment = h >>> SEGMENT_SHIFT;
+    const segment = segmentOf(h);
     const view = this.arena.view[segment];
     const p = this.base(h) + this.writeOffset;
     const value = this.integer;
@@ -654,7 +646,7 @@ export class CompactList {
 
   /** Returns the size of the element at `at`. */
   sizeAt(h: number, at: number): number {
-    return elementBytes(this.arena.u8[h >>> SEGMENT_SHIFT], this.base(h) + at);
+    return elementBytes(this.arena.u8[segmentOf(h)], this.base(h) + at);
   }
 
   /**
@@ -666,17 +658,12 @@ export class CompactList {
     const total = this.bytes(h);
     const tail = this.create(HEADER_BYTES + total - at);
     const base = this.base(h);
-    arena.buf[h >>> SEGMENT_SHIFT].copy(
-      arena.buf[tail >>> SEGMENT_SHIFT],
-      this.base(tail) + HEADER_BYTES,
-      base + at,
-      base + total,
-    );
-    arena.view[tail >>> SEGMENT_SHIFT].setUint32(this.base(tail), HEADER_BYTES + total - at, true);
+    arena.buf[segmentOf(h)].copy(arena.buf[segmentOf(tail)], this.base(tail) + HEADER_BYTES, base + at, base + total);
+    arena.view[segmentOf(tail)].setUint32(this.base(tail), HEADER_BYTES + total - at, true);
     this.recount(tail);
     arena.willChange(h);
-    arena.u8[h >>> SEGMENT_SHIFT][base + at] = END;
-    arena.view[h >>> SEGMENT_SHIFT].setUint32(base, at + 1, true);
+    arena.u8[segmentOf(h)][base + at] = END;
+    arena.view[segmentOf(h)].setUint32(base, at + 1, true);
     this.recount(h);
     const head = this.shrunk(h);
     this.writeOffset = tail;
@@ -692,12 +679,7 @@ export class CompactList {
     const body = this.bytes(other) - EMPTY_COMPACT_BYTES;
     h = this.open(h, 0, body);
     const from = this.base(other) + HEADER_BYTES;
-    arena.buf[other >>> SEGMENT_SHIFT].copy(
-      arena.buf[h >>> SEGMENT_SHIFT],
-      this.base(h) + this.writeOffset,
-      from,
-      from + body,
-    );
+    arena.buf[segmentOf(other)].copy(arena.buf[segmentOf(h)], this.base(h) + this.writeOffset, from, from + body);
     this.recount(h);
     return h;
   }
@@ -707,7 +689,6 @@ export class CompactList {
     const bytes = this.bytes(h);
     if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
     const base = this.base(h);
-    if (!isValidCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes))
-      throw new Error('compact list: damaged');
+    if (!isValidCompactList(this.arena.buf[segmentOf(h)], base, base + bytes)) throw new Error('compact list: damaged');
   }
 }

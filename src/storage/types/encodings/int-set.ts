@@ -13,7 +13,7 @@
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 
 const HEADER_BYTES = 8;
@@ -75,8 +75,8 @@ export class IntSet {
   /** Creates an empty set. */
   create(): number {
     const h = this.arena.allocate(HEADER_BYTES);
-    const at = (h & OFFSET_MASK) << 2;
-    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
+    const at = wordIndex(h);
+    const i32 = this.arena.i32[segmentOf(h)];
     i32[at] = 2;
     i32[at + 1] = 0;
     return h;
@@ -85,17 +85,17 @@ export class IntSet {
   /** Creates a set by copying the intset bytes[start, end), which must be valid (`isValidIntSet`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(end - start);
-    bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], (h & OFFSET_MASK) << 4, start, end);
+    bytes.copy(this.arena.buf[segmentOf(h)], byteIndex(h), start, end);
     return h;
   }
 
   /** Returns the bytes per integer. */
   width(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][(h & OFFSET_MASK) << 2];
+    return this.arena.i32[segmentOf(h)][wordIndex(h)];
   }
 
   count(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + 1];
   }
 
   /** Returns the bytes of the whole set. */
@@ -147,8 +147,8 @@ export class IntSet {
       this.probeIndex = this.probe < 0 ? 0 : count;
       return false;
     }
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
-    const first = ((h & OFFSET_MASK) << 4) + HEADER_BYTES;
+    const view = this.arena.view[segmentOf(h)];
+    const first = byteIndex(h) + HEADER_BYTES;
     // This is a fast path for members that are added in ascending order.
     if (count === 0 || this.compare(view, first + (count - 1) * width, width) < 0) {
       this.probeIndex = count;
@@ -186,25 +186,25 @@ export class IntSet {
     if (needed > width) h = this.widen(h, needed);
     else h = this.open(h, width, count);
     this.writeProbe(h, this.probeIndex);
-    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1] = count + 1;
+    this.arena.i32[segmentOf(h)][wordIndex(h) + 1] = count + 1;
     return h;
   }
 
   /** Makes space for one more integer at `probeIndex`. */
   private open(h: number, width: number, count: number): number {
     const arena = this.arena;
-    const base = (h & OFFSET_MASK) << 4;
+    const base = byteIndex(h);
     const end = base + HEADER_BYTES + count * width;
     const gap = base + HEADER_BYTES + this.probeIndex * width;
     if (end + width - base <= arena.blockBytes(h)) {
       arena.willChange(h);
-      if (gap < end) moveWithin(arena.buf[h >>> SEGMENT_SHIFT], gap + width, gap, end);
+      if (gap < end) moveWithin(arena.buf[segmentOf(h)], gap + width, gap, end);
       return h;
     }
     const next = arena.allocate(end + width - base);
-    const from = arena.buf[h >>> SEGMENT_SHIFT];
-    const to = arena.buf[next >>> SEGMENT_SHIFT];
-    const nextBase = (next & OFFSET_MASK) << 4;
+    const from = arena.buf[segmentOf(h)];
+    const to = arena.buf[segmentOf(next)];
+    const nextBase = byteIndex(next);
     from.copy(to, nextBase, base, gap);
     from.copy(to, nextBase + gap - base + width, gap, end);
     arena.release(h);
@@ -216,8 +216,8 @@ export class IntSet {
     const arena = this.arena;
     const count = this.count(h);
     const next = arena.allocate(HEADER_BYTES + (count + 1) * width);
-    const at = (next & OFFSET_MASK) << 2;
-    const i32 = arena.i32[next >>> SEGMENT_SHIFT];
+    const at = wordIndex(next);
+    const i32 = arena.i32[segmentOf(next)];
     i32[at] = width;
     i32[at + 1] = count;
     const shift = this.probeIndex === 0 ? 1 : 0;
@@ -235,8 +235,8 @@ export class IntSet {
 
   private write(h: number, index: number, high: number, low: number): void {
     const width = this.width(h);
-    const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const at = byteIndex(h) + HEADER_BYTES + index * width;
+    const view = this.arena.view[segmentOf(h)];
     if (width === 2) return view.setInt16(at, low, true);
     view.setInt32(at, low, true);
     if (width === 8) view.setInt32(at + 4, high, true);
@@ -252,12 +252,12 @@ export class IntSet {
     const arena = this.arena;
     const width = this.width(h);
     const count = this.count(h);
-    const base = (h & OFFSET_MASK) << 4;
+    const base = byteIndex(h);
     const end = base + HEADER_BYTES + count * width;
     const gap = base + HEADER_BYTES + index * width;
     arena.willChange(h);
-    if (gap + width < end) moveWithin(arena.buf[h >>> SEGMENT_SHIFT], gap, gap + width, end);
-    arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1] = count - 1;
+    if (gap + width < end) moveWithin(arena.buf[segmentOf(h)], gap, gap + width, end);
+    arena.i32[segmentOf(h)][wordIndex(h) + 1] = count - 1;
     return this.shrunk(h);
   }
 
@@ -266,8 +266,8 @@ export class IntSet {
     const arena = this.arena;
     const bytes = this.bytes(h);
     if (bytes * 2 + 64 > arena.blockBytes(h) || !arena.reserve(bytes)) return h;
-    const base = (h & OFFSET_MASK) << 4;
-    const next = this.createFrom(arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes);
+    const base = byteIndex(h);
+    const next = this.createFrom(arena.buf[segmentOf(h)], base, base + bytes);
     arena.release(h);
     return next;
   }
@@ -277,8 +277,8 @@ export class IntSet {
   /** Loads the integer at `index` into `high` and `low`. */
   load(h: number, index: number): void {
     const width = this.width(h);
-    const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const at = byteIndex(h) + HEADER_BYTES + index * width;
+    const view = this.arena.view[segmentOf(h)];
     if (width === 8) {
       this.high = view.getInt32(at + 4, true);
       this.low = view.getUint32(at, true);
@@ -318,8 +318,8 @@ export class IntSet {
   check(h: number): void {
     const bytes = this.bytes(h);
     if (bytes > this.arena.blockBytes(h)) throw new Error('int set: longer than its block');
-    const base = (h & OFFSET_MASK) << 4;
-    const buf = this.arena.buf[h >>> SEGMENT_SHIFT];
+    const base = byteIndex(h);
+    const buf = this.arena.buf[segmentOf(h)];
     if (this.count(h) > 0 && !isValidIntSet(buf, base, base + bytes)) throw new Error('int set: damaged');
   }
 }

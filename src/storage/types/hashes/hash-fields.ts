@@ -14,7 +14,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -82,20 +82,20 @@ export class HashFields {
 
   /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
   expiryOf(entry: number): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_FIELD_EXPIRY;
     return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
   }
 
   /** Returns the position in the heap of an entry that has an expiry time. */
   heapPosition(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + WORD_POSITION];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + WORD_POSITION];
   }
 
   loadField(entry: number): void {
-    const segment = entry >>> SEGMENT_SHIFT;
-    const base = (entry & OFFSET_MASK) << 4;
+    const segment = segmentOf(entry);
+    const base = byteIndex(entry);
     const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
     this.fBuf = this.arena.buf[segment];
     this.fView = this.arena.view[segment];
@@ -104,16 +104,16 @@ export class HashFields {
   }
 
   loadValue(entry: number): void {
-    let segment = entry >>> SEGMENT_SHIFT;
-    const base = (entry & OFFSET_MASK) << 4;
+    let segment = segmentOf(entry);
+    const base = byteIndex(entry);
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
     let at = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
     this.block = 0;
     if ((meta & LARGE) !== 0) {
       const block = (this.block = i32[(at + 3) >> 2]);
-      segment = block >>> SEGMENT_SHIFT;
-      at = (block & OFFSET_MASK) << 4;
+      segment = segmentOf(block);
+      at = byteIndex(block);
     }
     this.vBuf = this.arena.buf[segment];
     this.vView = this.arena.view[segment];
@@ -156,8 +156,8 @@ export class HashFields {
     given: number,
     keepsExpiry: boolean,
   ): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
     if ((keepsExpiry || !has) && this.overwrite(entry, vBuf, vStart, vEnd, given)) return entry;
     const expiry = keepsExpiry ? this.expiryOf(entry) : NO_FIELD_EXPIRY;
@@ -173,8 +173,8 @@ export class HashFields {
   /** Changes the value without moving the entry, if possible. Returns false otherwise. */
   private overwrite(entry: number, vBuf: Buffer, vStart: number, vEnd: number, given: number): boolean {
     const { arena } = this;
-    const segment = entry >>> SEGMENT_SHIFT;
-    const base = (entry & OFFSET_MASK) << 4;
+    const segment = segmentOf(entry);
+    const base = byteIndex(entry);
     const i32 = arena.i32[segment];
     const w = base >> 2;
     const meta = i32[w + WORD_META];
@@ -198,8 +198,8 @@ export class HashFields {
 
   /** Sets the expiry time in unix ms; returns the entry. */
   setExpiry(table: number, heap: number, entry: number, expiry: number): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) {
       this.arena.willChange(entry);
       writeExpiry(i32, w, expiry);
@@ -213,14 +213,14 @@ export class HashFields {
 
   /** Removes the expiry time, which the field must have; returns the entry. */
   clearExpiry(table: number, heap: number, entry: number): number {
-    this.heap.remove(heap, this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + WORD_POSITION]);
+    this.heap.remove(heap, this.arena.i32[segmentOf(entry)][wordIndex(entry) + WORD_POSITION]);
     return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
   /** Reallocates an entry to add or remove the header words for an expiry time. Does not update the heap. */
   private reshape(table: number, entry: number, expiry: number): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const hash = i32[(entry & OFFSET_MASK) << 2];
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const hash = i32[wordIndex(entry)];
     this.loadField(entry);
     this.loadValue(entry);
     const { fBuf, fStart, fEnd, vBuf, vStart, vEnd, block } = this;
@@ -233,8 +233,8 @@ export class HashFields {
 
   /** Removes a field and frees it. */
   remove(table: number, heap: number, entry: number): void {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.remove(heap, i32[w + WORD_POSITION]);
     this.table.remove(table, i32[w], entry);
     this.releaseEntry(entry);
@@ -265,7 +265,7 @@ export class HashFields {
       return given;
     }
     const block = this.arena.allocate(vEnd - vStart);
-    vBuf.copy(this.arena.buf[block >>> SEGMENT_SHIFT], (block & OFFSET_MASK) << 4, vStart, vEnd);
+    vBuf.copy(this.arena.buf[segmentOf(block)], byteIndex(block), vStart, vEnd);
     return block;
   }
 
@@ -283,8 +283,8 @@ export class HashFields {
     const fieldBytes = fEnd - fStart;
     const header = expiry >= 0 ? TIMED_FIELD_AT : FIELD_AT;
     const entry = arena.allocate(block !== 0 ? ((header + fieldBytes + 3) & ~3) + 4 : header + fieldBytes + length);
-    const segment = entry >>> SEGMENT_SHIFT;
-    const base = (entry & OFFSET_MASK) << 4;
+    const segment = segmentOf(entry);
+    const base = byteIndex(entry);
     const i32 = arena.i32[segment];
     const w = base >> 2;
     i32[w] = hash;
@@ -308,8 +308,8 @@ export class HashFields {
    */
   moveEntry(heap: number, old: number, mover: BlockMover): number {
     const entry = mover.move(old);
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if (entry !== old && (i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.moved(heap, i32[w + WORD_POSITION], entry);
     if ((i32[w + WORD_META] & LARGE) !== 0) mover.moveAt(entry, largeWord(i32, w) - w);
     return entry;
@@ -318,8 +318,8 @@ export class HashFields {
   /** Copies the blocks of an entry without an expiry time from arena `from`. The copy is in no table. */
   copyEntry(from: Arena, entry: number): number {
     const copy = copyBlock(from, entry, this.arena);
-    const i32 = this.arena.i32[copy >>> SEGMENT_SHIFT];
-    const w = (copy & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(copy)];
+    const w = wordIndex(copy);
     if ((i32[w + WORD_META] & LARGE) !== 0)
       i32[largeWord(i32, w)] = copyBlock(from, i32[largeWord(i32, w)], this.arena);
     return copy;
@@ -327,16 +327,16 @@ export class HashFields {
 
   /** Frees the blocks of an entry that is no longer in the table. */
   readonly releaseEntry = (entry: number): void => {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     if ((i32[w + WORD_META] & LARGE) !== 0) this.arena.release(i32[largeWord(i32, w)]);
     this.arena.release(entry);
   };
 
   /** Returns the bytes of the entry's blocks. */
   entryBytes(entry: number): number {
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     const own = this.arena.blockBytes(entry);
     return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)]);
   }

@@ -18,7 +18,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CompactList } from '../encodings/compact-list.ts';
@@ -179,7 +179,7 @@ export class Hashes implements ValueKind {
   }
 
   private word(root: number, word: number): number {
-    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + word];
   }
 
   private tableOf(root: number, encoding: number): number {
@@ -320,7 +320,7 @@ export class Hashes implements ValueKind {
     const { list } = this;
     list.read(this.root, location);
     this.fBuf = list.vBuf;
-    this.fView = list.isInteger ? list.vView : this.arena.view[this.root >>> SEGMENT_SHIFT];
+    this.fView = list.isInteger ? list.vView : this.arena.view[segmentOf(this.root)];
     this.fStart = list.vStart;
     this.fEnd = list.vEnd;
   }
@@ -339,7 +339,7 @@ export class Hashes implements ValueKind {
     const { list } = this;
     list.read(this.root, list.next(this.root, location));
     this.vBuf = list.vBuf;
-    this.vView = list.isInteger ? list.vView : this.arena.view[this.root >>> SEGMENT_SHIFT];
+    this.vView = list.isInteger ? list.vView : this.arena.view[segmentOf(this.root)];
     this.vStart = list.vStart;
     this.vEnd = list.vEnd;
     this.block = 0;
@@ -468,8 +468,8 @@ export class Hashes implements ValueKind {
     if (this.encoding === TIMED) return;
     if (this.encoding === LIST) this.toTable();
     const root = this.arena.allocate(ROOT_BYTES);
-    const i32 = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const w = (root & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(root)];
+    const w = wordIndex(root);
     i32[w] = this.root;
     i32[w + WORD_HEAP] = this.fields.heap.create();
     i32[w + WORD_POSITION] = -1;

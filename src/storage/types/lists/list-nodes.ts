@@ -10,7 +10,7 @@
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 
@@ -38,7 +38,7 @@ export class ListNodes extends CompactList {
     const node = this.gap(h) >= size ? h : this.widenGap(h, size);
     const { arena } = this;
     arena.willChange(node);
-    const view = arena.view[node >>> SEGMENT_SHIFT];
+    const view = arena.view[segmentOf(node)];
     const base = this.base(node);
     this.moveStart(node, -size, view.getUint32(base, true) + size, view.getUint16(base + 4, true));
     this.writeOffset = FIRST_OFFSET;
@@ -50,11 +50,11 @@ export class ListNodes extends CompactList {
 
   override remove(h: number, at: number, count = 1): number {
     const { arena } = this;
-    const view = arena.view[h >>> SEGMENT_SHIFT];
+    const view = arena.view[segmentOf(h)];
     const base = this.base(h);
     const elements = view.getUint16(base + 4, true);
     if (elements === UNKNOWN_COUNT || count >= elements) return super.remove(h, at, count);
-    const u8 = arena.u8[h >>> SEGMENT_SHIFT];
+    const u8 = arena.u8[segmentOf(h)];
     let p = base + at;
     let removed = 0;
     for (; removed < count && u8[p] !== END; removed++) p += elementBytes(u8, p);
@@ -74,9 +74,9 @@ export class ListNodes extends CompactList {
 
   /** Moves the start of the list by `by` bytes and writes its header there; the caller has called willChange. */
   private moveStart(h: number, by: number, bytes: number, elements: number): void {
-    const segment = h >>> SEGMENT_SHIFT;
+    const segment = segmentOf(h);
     const { arena } = this;
-    arena.i32[segment][((h & OFFSET_MASK) << 2) + GAP] += by;
+    arena.i32[segment][wordIndex(h) + GAP] += by;
     const view = arena.view[segment];
     const base = this.base(h);
     view.setUint32(base, bytes, true);
@@ -84,7 +84,7 @@ export class ListNodes extends CompactList {
   }
 
   private gap(h: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + GAP];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + GAP];
   }
 
   /**
@@ -100,14 +100,14 @@ export class ListNodes extends CompactList {
       return h;
     }
     const next = arena.allocate(LEAD_BYTES + total + size);
-    const from = arena.i32[h >>> SEGMENT_SHIFT];
-    const to = arena.i32[next >>> SEGMENT_SHIFT];
-    const fromAt = (h & OFFSET_MASK) << 2;
-    const toAt = (next & OFFSET_MASK) << 2;
+    const from = arena.i32[segmentOf(h)];
+    const to = arena.i32[segmentOf(next)];
+    const fromAt = wordIndex(h);
+    const toAt = wordIndex(next);
     for (let i = 0; i < GAP; i++) to[toAt + i] = from[fromAt + i];
     to[toAt + GAP] = arena.blockBytes(next) - LEAD_BYTES - total;
     const base = this.base(h);
-    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], this.base(next), base, base + total);
+    arena.buf[segmentOf(h)].copy(arena.buf[segmentOf(next)], this.base(next), base, base + total);
     arena.release(h);
     return next;
   }
@@ -118,8 +118,8 @@ export class ListNodes extends CompactList {
     const base = this.base(h);
     const total = this.bytes(h);
     arena.willChange(h);
-    arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + GAP] = gap;
-    moveWithin(arena.buf[h >>> SEGMENT_SHIFT], this.base(h), base, base + total);
+    arena.i32[segmentOf(h)][wordIndex(h) + GAP] = gap;
+    moveWithin(arena.buf[segmentOf(h)], this.base(h), base, base + total);
   }
 
   protected override open(h: number, at: number, size: number): number {

@@ -13,7 +13,7 @@
  * Invariant 2: an empty list exists only within the command that created or emptied it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
@@ -144,7 +144,7 @@ export class Lists implements ValueKind {
     const chain = this.quick.create();
     const start = compact.base(root);
     if (compact.first(root) !== 0)
-      this.quick.appendNode(chain, this.arena.buf[root >>> SEGMENT_SHIFT], start, start + compact.bytes(root));
+      this.quick.appendNode(chain, this.arena.buf[segmentOf(root)], start, start + compact.bytes(root));
     this.arena.release(root);
     this.open(chain, QUICK);
   }
@@ -177,7 +177,7 @@ export class Lists implements ValueKind {
     // Keep the quicklist if there is no memory for the copy. The node is freed only after copying.
     if (!arena.reserve(bytes)) return;
     const start = quick.nodes.base(node);
-    const list = this.compact.createFrom(arena.buf[node >>> SEGMENT_SHIFT], start, start + bytes);
+    const list = this.compact.createFrom(arena.buf[segmentOf(node)], start, start + bytes);
     quick.releaseStep(root, 1);
     this.open(list, COMPACT);
   }
@@ -261,7 +261,7 @@ export class Lists implements ValueKind {
     let skipped = 0;
     do {
       const base = this.list.base(this.node);
-      reader.open(this.node >>> SEGMENT_SHIFT, base + this.at);
+      reader.open(segmentOf(this.node), base + this.at);
       for (;;) {
         if (skipped >= max) return -1;
         this.at = reader.p - base;

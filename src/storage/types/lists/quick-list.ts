@@ -19,7 +19,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
@@ -112,12 +112,12 @@ export class QuickList {
   }
 
   private word(h: number, i: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + i];
   }
 
   private setWord(h: number, i: number, value: number): void {
     this.arena.willChange(h);
-    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i] = value;
+    this.arena.i32[segmentOf(h)][wordIndex(h) + i] = value;
   }
 
   // ---- limits
@@ -175,8 +175,8 @@ export class QuickList {
   /** Links a new node after `prev`, or at the front if `prev` is 0. Does not update the list's element count. */
   private link(root: number, prev: number, node: number): void {
     const next = prev === 0 ? this.first(root) : this.next(prev);
-    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
-    const w = (node & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(node)];
+    const w = wordIndex(node);
     i32[w + PREV] = prev;
     i32[w + NEXT] = next;
     if (prev === 0) this.setWord(root, FIRST, node);

@@ -17,7 +17,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { reused } from '../../../env/module-state.ts';
@@ -196,12 +196,11 @@ export class Sets implements ValueKind {
   private insertEntry(root: number, hash: number, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
-    const segment = entry >>> SEGMENT_SHIFT;
-    const granule = entry & OFFSET_MASK;
+    const segment = segmentOf(entry);
     const words = this.arena.i32[segment];
-    words[granule << 2] = hash;
-    words[(granule << 2) + 1] = length;
-    copyInto(this.arena.buf[segment], (granule << 4) + MEMBER_AT, bytes, start, length);
+    words[wordIndex(entry)] = hash;
+    words[wordIndex(entry) + 1] = length;
+    copyInto(this.arena.buf[segment], byteIndex(entry) + MEMBER_AT, bytes, start, length);
     this.table.insert(root, hash, entry);
   }
 
@@ -332,7 +331,7 @@ export class Sets implements ValueKind {
   }
 
   private removeEntry(entry: number): void {
-    this.table.remove(this.root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], entry);
+    this.table.remove(this.root, this.arena.i32[segmentOf(entry)][wordIndex(entry)], entry);
     this.arena.release(entry);
   }
 
@@ -383,12 +382,11 @@ export class Sets implements ValueKind {
 
   /** Loads the member of an entry of a hash table set. */
   loadEntry(entry: number): void {
-    const segment = entry >>> SEGMENT_SHIFT;
-    const granule = entry & OFFSET_MASK;
+    const segment = segmentOf(entry);
     this.mBuf = this.arena.buf[segment];
     this.mView = this.arena.view[segment];
-    this.mStart = (granule << 4) + MEMBER_AT;
-    this.mEnd = this.mStart + (this.arena.i32[segment][(granule << 2) + 1] & MEMBER_BYTES_MASK);
+    this.mStart = byteIndex(entry) + MEMBER_AT;
+    this.mEnd = this.mStart + (this.arena.i32[segment][wordIndex(entry) + 1] & MEMBER_BYTES_MASK);
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
@@ -540,15 +538,14 @@ export class SetCursor {
       this.scanned = this.scanAt === 0;
     }
     const entry = this.bucket[--this.bucketCount];
-    const segment = entry >>> SEGMENT_SHIFT;
-    const granule = entry & OFFSET_MASK;
+    const segment = segmentOf(entry);
     const { arena } = sets;
     const words = arena.i32[segment];
     this.mBuf = arena.buf[segment];
     this.mView = arena.view[segment];
-    this.mStart = (granule << 4) + MEMBER_AT;
-    this.mEnd = this.mStart + (words[(granule << 2) + 1] & MEMBER_BYTES_MASK);
-    this.hashValue = words[granule << 2];
+    this.mStart = byteIndex(entry) + MEMBER_AT;
+    this.mEnd = this.mStart + (words[wordIndex(entry) + 1] & MEMBER_BYTES_MASK);
+    this.hashValue = words[wordIndex(entry)];
     this.isHashed = true;
     return true;
   }

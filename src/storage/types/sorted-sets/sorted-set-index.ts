@@ -13,7 +13,7 @@
 
 import { copyInto, LastView } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -55,8 +55,8 @@ export class SortedSetIndex implements TieBreak {
 
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     words[at] = this.table.create();
     words[at + 1] = this.tree.create();
     words[at + 2] = 0;
@@ -65,11 +65,11 @@ export class SortedSetIndex implements TieBreak {
   }
 
   tableOf(root: number): number {
-    return this.arena.i32[root >>> SEGMENT_SHIFT][(root & OFFSET_MASK) << 2];
+    return this.arena.i32[segmentOf(root)][wordIndex(root)];
   }
 
   treeOf(root: number): number {
-    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + 1];
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + 1];
   }
 
   count(root: number): number {
@@ -110,13 +110,12 @@ export class SortedSetIndex implements TieBreak {
   private newEntry(hash: number, buf: Buffer, start: number, end: number, score: number): number {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
-    const segment = entry >>> SEGMENT_SHIFT;
-    const granule = entry & OFFSET_MASK;
+    const segment = segmentOf(entry);
     const words = this.arena.i32[segment];
-    words[granule << 2] = hash;
-    words[(granule << 2) + 1] = length;
-    this.arena.f64[segment][(granule << 1) + 1] = score;
-    copyInto(this.arena.buf[segment], (granule << 4) + MEMBER_AT, buf, start, length);
+    words[wordIndex(entry)] = hash;
+    words[wordIndex(entry) + 1] = length;
+    this.arena.f64[segment][doubleIndex(entry) + 1] = score;
+    copyInto(this.arena.buf[segment], byteIndex(entry) + MEMBER_AT, buf, start, length);
     return entry;
   }
 
@@ -127,7 +126,7 @@ export class SortedSetIndex implements TieBreak {
     if (this.tree.remove(tree, this.scoreOf(entry)) !== entry)
       throw new Error('sorted set: a member is not in the tree');
     this.arena.willChange(entry);
-    this.arena.f64[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 1) + 1] = score;
+    this.arena.f64[segmentOf(entry)][doubleIndex(entry) + 1] = score;
     this.tree.insert(tree, score, entry);
   }
 
@@ -146,22 +145,22 @@ export class SortedSetIndex implements TieBreak {
 
   /** Removes an entry that is no longer in the tree from the table, and frees it. */
   private drop(root: number, entry: number): void {
-    const hash = this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
+    const hash = this.arena.i32[segmentOf(entry)][wordIndex(entry)];
     this.table.remove(this.tableOf(root), hash, entry);
     this.arena.release(entry);
   }
 
   scoreOf(entry: number): number {
-    return this.arena.f64[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 1) + 1];
+    return this.arena.f64[segmentOf(entry)][doubleIndex(entry) + 1];
   }
 
   /** Returns the offset of the member in the buffer of the entry's segment. */
   memberStart(entry: number): number {
-    return ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
+    return byteIndex(entry) + MEMBER_AT;
   }
 
   memberBytes(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 1] & MEMBER_BYTES_MASK;
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + 1] & MEMBER_BYTES_MASK;
   }
 
   // ---- ranks
@@ -225,7 +224,7 @@ export class SortedSetIndex implements TieBreak {
 
   private probeEntry(entry: number): void {
     const start = this.memberStart(entry);
-    this.probeBytes(this.arena.view[entry >>> SEGMENT_SHIFT], start, start + this.memberBytes(entry));
+    this.probeBytes(this.arena.view[segmentOf(entry)], start, start + this.memberBytes(entry));
   }
 
   /**
@@ -234,16 +233,9 @@ export class SortedSetIndex implements TieBreak {
    */
   compare(entry: number): number {
     if (this.probe !== PROBE_BYTES) return this.probe;
-    const start = ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
+    const start = byteIndex(entry) + MEMBER_AT;
     const end = start + this.memberBytes(entry);
-    return compareViews(
-      this.arena.view[entry >>> SEGMENT_SHIFT],
-      start,
-      end,
-      this.probeView,
-      this.probeStart,
-      this.probeEnd,
-    );
+    return compareViews(this.arena.view[segmentOf(entry)], start, end, this.probeView, this.probeStart, this.probeEnd);
   }
 
   // ---- the whole set
@@ -265,8 +257,8 @@ export class SortedSetIndex implements TieBreak {
 
   /** Frees up to about `budget` blocks. Returns false when all are freed. */
   releaseStep(root: number, budget: number): boolean {
-    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     if (words[at + 2] === 0) {
       // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
       if (this.table.releaseStep(words[at], Math.ceil(budget / 8), this.releaseEntry)) return true;
@@ -286,8 +278,7 @@ export class SortedSetIndex implements TieBreak {
     const table = mover.moveAt(root, 0);
     const moveEntry = (old: number): number => {
       const entry = mover.move(old);
-      if (entry !== old)
-        this.table.replace(table, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
+      if (entry !== old) this.table.replace(table, this.arena.i32[segmentOf(entry)][wordIndex(entry)], old, entry);
       return entry;
     };
     return mover.inSequence(
@@ -317,7 +308,7 @@ export class SortedSetIndex implements TieBreak {
     let elements = 0;
     this.tree.check(this.treeOf(root), (key, entry) => {
       const start = this.memberStart(entry);
-      const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
+      const buf = this.arena.buf[segmentOf(entry)];
       if (this.scoreOf(entry) !== key)
         throw new Error(`sorted set: an entry with score ${this.scoreOf(entry)} is under tree key ${key}`);
       if (this.find(root, buf, start, start + this.memberBytes(entry)) !== entry)

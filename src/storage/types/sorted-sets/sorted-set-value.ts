@@ -11,7 +11,7 @@
  * Invariant 2: no score is NaN.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
@@ -482,8 +482,8 @@ export class SortedSets implements ValueKind {
 
   /** Fills the member registers with the member of an entry of a skiplist-encoded set. */
   loadEntry(entry: number): void {
-    this.mBuf = this.arena.buf[entry >>> SEGMENT_SHIFT];
-    this.mView = this.arena.view[entry >>> SEGMENT_SHIFT];
+    this.mBuf = this.arena.buf[segmentOf(entry)];
+    this.mView = this.arena.view[segmentOf(entry)];
     this.mStart = this.index.memberStart(entry);
     this.mEnd = this.mStart + this.index.memberBytes(entry);
   }

@@ -10,7 +10,7 @@
  * XNACK instead of the delivery time.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { StreamId } from './stream-id.ts';
 
 export const PENDING_BYTES = 32;
@@ -33,22 +33,22 @@ export class PendingEntries {
   }
 
   loadId(entry: number, id: StreamId): void {
-    id.load(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
+    id.load(this.arena.i32[segmentOf(entry)], wordIndex(entry));
   }
 
   /** Returns the consumer of the entry, or 0 if it is nacked. */
   consumerOf(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + PENDING_CONSUMER];
   }
 
   /** Sets the consumer. The caller has called willChange, or the block is new. */
   setConsumer(entry: number, consumer: number): void {
-    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
+    this.arena.i32[segmentOf(entry)][wordIndex(entry) + PENDING_CONSUMER] = consumer;
   }
 
   private timeOrNumber(entry: number): number {
-    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const at = (entry & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(entry)];
+    const at = wordIndex(entry);
     return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
   }
 
@@ -75,8 +75,8 @@ export class PendingEntries {
   }
 
   times(entry: number): number {
-    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const at = (entry & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(entry)];
+    const at = wordIndex(entry);
     return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
   }
 
@@ -85,8 +85,8 @@ export class PendingEntries {
    * The caller has called willChange, or the block is new.
    */
   write(entry: number, time: number, times: number): void {
-    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const at = (entry & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(entry)];
+    const at = wordIndex(entry);
     const ms = Math.min(time, MAX_48);
     const count = Math.min(times, MAX_48);
     words[at + PENDING_MS_LOW] = ms >>> 0;

@@ -4,7 +4,7 @@
  * shared position of the node tree.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
 import { type IdOrder, StreamId } from './stream-id.ts';
@@ -93,9 +93,9 @@ export class StreamCursor {
   private openNode(): void {
     const { nodes, names, values } = this;
     const node = (this.node = this.tree.entry());
-    const segment = node >>> SEGMENT_SHIFT;
+    const segment = segmentOf(node);
     nodes.openEntries(node);
-    this.first.load(this.arena.i32[segment], (node & OFFSET_MASK) << 2);
+    this.first.load(this.arena.i32[segment], wordIndex(node));
     this.masterFields = nodes.masterFields;
     this.namesAt = nodes.namesAt;
     this.entriesAt = nodes.reader.p;

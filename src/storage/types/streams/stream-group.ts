@@ -19,7 +19,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -78,7 +78,7 @@ export class StreamGroups {
   }
 
   private word(h: number, word: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
   }
 
   private readonly collect = (entry: number): void => {
@@ -97,17 +97,11 @@ export class StreamGroups {
   /** Returns all entries of a table, sorted by name. */
   private sorted(table: HashTable, root: number, nameAt: number): number[] {
     return this.all(table, root).sort((a, b) => {
-      const aStart = ((a & OFFSET_MASK) << 4) + nameAt;
-      const bStart = ((b & OFFSET_MASK) << 4) + nameAt;
+      const aStart = byteIndex(a) + nameAt;
+      const bStart = byteIndex(b) + nameAt;
       const aEnd = aStart + (this.word(a, 1) & NAME_BYTES_MASK);
       const bEnd = bStart + (this.word(b, 1) & NAME_BYTES_MASK);
-      return this.arena.buf[a >>> SEGMENT_SHIFT].compare(
-        this.arena.buf[b >>> SEGMENT_SHIFT],
-        bStart,
-        bEnd,
-        aStart,
-        aEnd,
-      );
+      return this.arena.buf[segmentOf(a)].compare(this.arena.buf[segmentOf(b)], bStart, bEnd, aStart, aEnd);
     });
   }
 
@@ -115,18 +109,18 @@ export class StreamGroups {
   private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
     const length = end - start;
     const h = this.arena.allocate(nameAt + length);
-    const words = this.arena.i32[h >>> SEGMENT_SHIFT];
-    const at = (h & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(h)];
+    const at = wordIndex(h);
     words[at] = hash;
     words[at + 1] = length;
     for (let i = 2; i < nameAt >> 2; i++) words[at + i] = 0;
-    copyInto(this.arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + nameAt, buf, start, length);
+    copyInto(this.arena.buf[segmentOf(h)], (at << 2) + nameAt, buf, start, length);
     return h;
   }
 
   private loadName(h: number, nameAt: number): void {
-    this.nBuf = this.arena.buf[h >>> SEGMENT_SHIFT];
-    this.nStart = ((h & OFFSET_MASK) << 4) + nameAt;
+    this.nBuf = this.arena.buf[segmentOf(h)];
+    this.nStart = byteIndex(h) + nameAt;
     this.nEnd = this.nStart + (this.word(h, 1) & NAME_BYTES_MASK);
   }
 
@@ -145,8 +139,8 @@ export class StreamGroups {
   createGroup(table: number, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): number {
     const hash = this.hasher.hash(buf, start, end);
     const group = this.named(GROUP_NAME_AT, hash, buf, start, end);
-    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
-    const at = (group & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(group)];
+    const at = wordIndex(group);
     lastId.store(words, at + GROUP_LAST_ID);
     this.writeRead(group, entriesRead);
     words[at + GROUP_PENDING] = this.pending.tree.create();
@@ -175,12 +169,12 @@ export class StreamGroups {
   }
 
   loadLastId(group: number, id: StreamId): void {
-    id.load(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+    id.load(this.arena.i32[segmentOf(group)], wordIndex(group) + GROUP_LAST_ID);
   }
 
   setLastId(group: number, id: StreamId): void {
     this.arena.willChange(group);
-    id.store(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+    id.store(this.arena.i32[segmentOf(group)], wordIndex(group) + GROUP_LAST_ID);
   }
 
   /**
@@ -199,8 +193,8 @@ export class StreamGroups {
   /** Increments the group's entries-read counter. If it overflows int64, it becomes unknown. */
   countRead(group: number): void {
     this.arena.willChange(group);
-    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
-    const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
+    const words = this.arena.i32[segmentOf(group)];
+    const at = wordIndex(group) + GROUP_ENTRIES_READ;
     if (words[at] !== -1) words[at]++;
     else if (words[at + 1] === MAX_HIGH) words[at + 1] = -1;
     else {
@@ -215,8 +209,8 @@ export class StreamGroups {
   }
 
   private writeRead(group: number, count: bigint): void {
-    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
-    const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
+    const words = this.arena.i32[segmentOf(group)];
+    const at = wordIndex(group) + GROUP_ENTRIES_READ;
     words[at] = Number(count & BigInt(MAX_WORD));
     words[at + 1] = Number(count >> 32n);
   }
@@ -284,11 +278,11 @@ export class StreamGroups {
   createConsumer(group: number, buf: Buffer, start: number, end: number, nowMs: number): number {
     const hash = this.hasher.hash(buf, start, end);
     const consumer = this.named(CONSUMER_NAME_AT, hash, buf, start, end);
-    const f64 = this.arena.f64[consumer >>> SEGMENT_SHIFT];
-    const at = (consumer & OFFSET_MASK) << 1;
+    const f64 = this.arena.f64[segmentOf(consumer)];
+    const at = doubleIndex(consumer);
     f64[at + CONSUMER_SEEN_F64] = nowMs;
     f64[at + CONSUMER_ACTIVE_F64] = NEVER;
-    this.arena.i32[consumer >>> SEGMENT_SHIFT][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
+    this.arena.i32[segmentOf(consumer)][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
     this.consumerTable.insert(this.word(group, GROUP_CONSUMERS), hash, consumer);
     return consumer;
   }
@@ -321,22 +315,22 @@ export class StreamGroups {
 
   /** Returns when the consumer last asked for entries, in unix ms. */
   seenMs(consumer: number): number {
-    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64];
+    return this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_SEEN_F64];
   }
 
   setSeenMs(consumer: number, ms: number): void {
     this.arena.willChange(consumer);
-    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64] = ms;
+    this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_SEEN_F64] = ms;
   }
 
   /** Returns when the consumer last got an entry, in unix ms, or -1 if it never did. */
   activeMs(consumer: number): number {
-    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64];
+    return this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_ACTIVE_F64];
   }
 
   setActiveMs(consumer: number, ms: number): void {
     this.arena.willChange(consumer);
-    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64] = ms;
+    this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_ACTIVE_F64] = ms;
   }
 
   // ---- freeing
@@ -370,8 +364,8 @@ export class StreamGroups {
 
   private contentsStep(group: number, budget: number): boolean {
     const { arena, pending } = this;
-    const words = arena.i32[group >>> SEGMENT_SHIFT];
-    const at = (group & OFFSET_MASK) << 2;
+    const words = arena.i32[segmentOf(group)];
+    const at = wordIndex(group);
     const consumers = words[at + GROUP_CONSUMERS];
     if (consumers !== 0) {
       const consumer = this.anyOf(this.consumerTable, consumers);

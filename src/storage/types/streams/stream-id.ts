@@ -6,7 +6,7 @@
  *   as text:                 ms-seq, decimal
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { digitsValue, writeInteger } from '../../../resp/numbers.ts';
 
@@ -284,7 +284,7 @@ export class IdOrder implements TieBreak {
   }
 
   compare(entry: number): number {
-    return -this.probe.compareWith(this.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
+    return -this.probe.compareWith(this.i32[segmentOf(entry)], wordIndex(entry));
   }
 }
 

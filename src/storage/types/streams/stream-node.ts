@@ -16,7 +16,7 @@
  * Invariant 3: at least SLACK_BYTES are free after the list, so that the counts can grow even if no memory is left.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
@@ -80,7 +80,7 @@ export class StreamNodes extends CompactList {
   }
 
   firstId(node: number, id: StreamId): void {
-    id.load(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
+    id.load(this.arena.i32[segmentOf(node)], wordIndex(node));
   }
 
   /**
@@ -90,7 +90,7 @@ export class StreamNodes extends CompactList {
   begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
-    id.store(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
+    id.store(this.arena.i32[segmentOf(node)], wordIndex(node));
     this.writeOffset = LIST_HEADER_BYTES;
     this.putInteger(node, 1);
     this.putInteger(node, 0);
@@ -125,8 +125,8 @@ export class StreamNodes extends CompactList {
     this.changeCounts(node, 1, 0);
     this.writeOffset = this.bytes(node) - 1;
     this.putInteger(node, same ? SAME_FIELDS : 0);
-    const words = this.arena.i32[node >>> SEGMENT_SHIFT];
-    const at = (node & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(node)];
+    const at = wordIndex(node);
     this.putDifference(node, id.msHigh, id.msLow, words[at] >>> 0, words[at + 1] >>> 0);
     this.putDifference(node, id.seqHigh, id.seqLow, words[at + 2] >>> 0, words[at + 3] >>> 0);
     if (same) {
@@ -171,14 +171,9 @@ export class StreamNodes extends CompactList {
   private moved(node: number, total: number, blockBytes: number): number {
     const arena = this.arena;
     const next = arena.allocate(blockBytes);
-    const start = (node & OFFSET_MASK) << 4;
-    const to = (next & OFFSET_MASK) << 4;
-    arena.buf[node >>> SEGMENT_SHIFT].copy(
-      arena.buf[next >>> SEGMENT_SHIFT],
-      to,
-      start,
-      start + NODE_LEAD_BYTES + total,
-    );
+    const start = byteIndex(node);
+    const to = byteIndex(next);
+    arena.buf[segmentOf(node)].copy(arena.buf[segmentOf(next)], to, start, start + NODE_LEAD_BYTES + total);
     return next;
   }
 
@@ -199,8 +194,8 @@ export class StreamNodes extends CompactList {
    */
   adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): number {
     const node = this.create(end - start + SLACK_BYTES);
-    bytes.copy(this.arena.buf[node >>> SEGMENT_SHIFT], this.base(node), start, end);
-    id.store(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
+    bytes.copy(this.arena.buf[segmentOf(node)], this.base(node), start, end);
+    id.store(this.arena.i32[segmentOf(node)], wordIndex(node));
     this.openMaster(node);
     this.setCounts(node, live, deleted);
     return node;
@@ -213,7 +208,7 @@ export class StreamNodes extends CompactList {
    */
   openMaster(node: number): void {
     const reader = this.reader;
-    reader.open(node >>> SEGMENT_SHIFT, this.base(node) + LIST_HEADER_BYTES);
+    reader.open(segmentOf(node), this.base(node) + LIST_HEADER_BYTES);
     this.live = reader.nextInteger();
     this.deleted = reader.nextInteger();
     this.masterFields = reader.nextInteger();
@@ -249,7 +244,7 @@ export class StreamNodes extends CompactList {
 
   /** Adds to the counts of the node. The caller has called willChange. */
   changeCounts(node: number, count: number, deleted: number): void {
-    const u8 = this.arena.u8[node >>> SEGMENT_SHIFT];
+    const u8 = this.arena.u8[segmentOf(node)];
     const at = this.base(node) + LIST_HEADER_BYTES;
     if (
       u8[at] < SMALL_COUNT &&
@@ -268,7 +263,7 @@ export class StreamNodes extends CompactList {
   /** Writes both counts of a node whose master entry is open. The caller has called willChange. */
   private setCounts(node: number, live: number, deleted: number): void {
     const deletedAt =
-      LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> SEGMENT_SHIFT], this.base(node) + LIST_HEADER_BYTES);
+      LIST_HEADER_BYTES + elementBytes(this.arena.u8[segmentOf(node)], this.base(node) + LIST_HEADER_BYTES);
     // Write `deleted` first, because writing the first count can move it. Neither needs another block (invariant 3).
     if (deleted !== this.deleted) this.replaceInteger(node, deletedAt, deleted);
     if (live !== this.live) this.replaceInteger(node, LIST_HEADER_BYTES, live);
@@ -279,7 +274,7 @@ export class StreamNodes extends CompactList {
   private putInteger(node: number, value: number): void {
     if (value >= 0 && value < 128) {
       // Write both bytes at once: the value, then the length of its element.
-      this.arena.view[node >>> SEGMENT_SHIFT].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
+      this.arena.view[segmentOf(node)].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
       this.writeOffset += 2;
       return;
     }
@@ -293,7 +288,7 @@ export class StreamNodes extends CompactList {
     const end = from.ends[argument];
     if (isShortText(from.buf, start, end)) {
       this.writeOffset += writeShortText(
-        this.arena.view[node >>> SEGMENT_SHIFT],
+        this.arena.view[segmentOf(node)],
         this.base(node) + this.writeOffset,
         from.buf,
         start,
@@ -321,7 +316,7 @@ export class StreamNodes extends CompactList {
 
   /** Ends the list at `writeOffset`, and adds `elements` to its number of elements. */
   private finish(node: number, elements: number): void {
-    const view = this.arena.view[node >>> SEGMENT_SHIFT];
+    const view = this.arena.view[segmentOf(node)];
     const base = this.base(node);
     view.setUint8(base + this.writeOffset, END);
     view.setUint32(base, this.writeOffset + 1, true);

@@ -9,7 +9,7 @@
  * GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { PendingByTime } from './pending-by-time.ts';
 import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
@@ -44,7 +44,7 @@ export class StreamPending {
   }
 
   private groupWord(group: number, word: number): number {
-    return this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(group)][wordIndex(group) + word];
   }
 
   treeOf(group: number): number {
@@ -69,7 +69,7 @@ export class StreamPending {
     this.order.probe.copy(id);
     if (!this.tree.seek(tree, id.treeKey(), false)) return 0;
     const entry = this.tree.entry();
-    return id.compareWith(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2) === 0 ? entry : 0;
+    return id.compareWith(this.arena.i32[segmentOf(entry)], wordIndex(entry)) === 0 ? entry : 0;
   }
 
   /**
@@ -113,7 +113,7 @@ export class StreamPending {
   /** Creates an entry in the group's tree, and leaves its id in the probe. */
   private insert(group: number, id: StreamId, key: number): number {
     const entry = this.arena.allocate(PENDING_BYTES);
-    id.store(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
+    id.store(this.arena.i32[segmentOf(entry)], wordIndex(entry));
     this.order.probe.copy(id);
     this.tree.insert(this.treeOf(group), key, entry);
     return entry;
@@ -157,8 +157,8 @@ export class StreamPending {
   private writeNacked(group: number, entry: number, times: number): void {
     const { arena } = this;
     arena.willChange(group);
-    const number = ++arena.f64[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 1) + GROUP_NACKS_F64];
-    arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_NACKED]++;
+    const number = ++arena.f64[segmentOf(group)][doubleIndex(group) + GROUP_NACKS_F64];
+    arena.i32[segmentOf(group)][wordIndex(group) + GROUP_NACKED]++;
     this.entries.setConsumer(entry, 0);
     this.entries.write(entry, number, times);
     this.byTime.put(this.byTimeOf(group), entry);
@@ -170,7 +170,7 @@ export class StreamPending {
     this.entries.loadId(entry, probe);
     if (own === 0) {
       this.arena.willChange(group);
-      this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_NACKED]--;
+      this.arena.i32[segmentOf(group)][wordIndex(group) + GROUP_NACKED]--;
     } else if (this.own.remove(own, probe.treeKey()) !== entry) {
       throw new Error('stream: an entry is not pending with its consumer');
     }
@@ -283,7 +283,7 @@ export class StreamPending {
     if (present !== 0) return present;
     const root = this.byTime.create(this.treeOf(group));
     this.arena.willChange(group);
-    return (this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_BY_TIME] = root);
+    return (this.arena.i32[segmentOf(group)][wordIndex(group) + GROUP_BY_TIME] = root);
   }
 
   // ---- sizes and checks

@@ -21,7 +21,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -76,8 +76,8 @@ export class StreamProducers {
 
   create(duration: number, maxIds: number): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const at = (root & OFFSET_MASK) << 2;
-    this.arena.i32[root >>> SEGMENT_SHIFT].fill(0, at, at + ROOT_BYTES / 4);
+    const at = wordIndex(root);
+    this.arena.i32[segmentOf(root)].fill(0, at, at + ROOT_BYTES / 4);
     this.setWord(root, PRODUCERS_TABLE, this.table.create());
     this.setWord(root, PRODUCERS_DURATION, duration);
     this.setWord(root, PRODUCERS_MAX_IDS, maxIds);
@@ -85,12 +85,12 @@ export class StreamProducers {
   }
 
   private word(h: number, word: number): number {
-    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
   }
 
   /** Writes a word. The caller has called willChange, or the block is new. */
   private setWord(h: number, word: number, value: number): void {
-    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word] = value;
+    this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
   }
 
   private change(h: number, word: number, value: number): void {
@@ -114,12 +114,12 @@ export class StreamProducers {
    * (DUPLICATES_F64).
    */
   total(root: number, which: number): number {
-    return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which];
+    return this.arena.f64[segmentOf(root)][doubleIndex(root) + which];
   }
 
   addToTotal(root: number, which: number, by: number): void {
     this.arena.willChange(root);
-    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which] += by;
+    this.arena.f64[segmentOf(root)][doubleIndex(root) + which] += by;
   }
 
   /** Counts the producers and their ids that are not older than `sinceMs`, into `out`. */
@@ -165,7 +165,7 @@ export class StreamProducers {
     if (producer === 0) return false;
     const found = this.findId(producer, id);
     if (found === 0 || this.msOf(found) < sinceMs) return false;
-    entryId.load(this.arena.i32[found >>> SEGMENT_SHIFT], ((found & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    entryId.load(this.arena.i32[segmentOf(found)], wordIndex(found) + ID_OF_ENTRY);
     return true;
   }
 
@@ -212,7 +212,7 @@ export class StreamProducers {
 
   private addId(root: number, producer: number, id: Buffer, entryId: StreamId): void {
     const block = this.named(id);
-    entryId.store(this.arena.i32[block >>> SEGMENT_SHIFT], ((block & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    entryId.store(this.arena.i32[segmentOf(block)], wordIndex(block) + ID_OF_ENTRY);
     const last = this.word(producer, PRODUCER_LAST_ID);
     this.setWord(block, PREVIOUS_ID, last);
     this.arena.willChange(producer);
@@ -285,11 +285,11 @@ export class StreamProducers {
   private named(name: Buffer): number {
     const { arena } = this;
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);
-    const at = (h & OFFSET_MASK) << 2;
-    arena.i32[h >>> SEGMENT_SHIFT].fill(0, at, at + PRODUCER_NAME_AT / 4);
+    const at = wordIndex(h);
+    arena.i32[segmentOf(h)].fill(0, at, at + PRODUCER_NAME_AT / 4);
     this.setWord(h, 0, this.hasher.hash(name, 0, name.length));
     this.setWord(h, 1, name.length);
-    copyInto(arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
+    copyInto(arena.buf[segmentOf(h)], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
     return h;
   }
 

@@ -3,7 +3,7 @@
  * inspecting them, because some entries must be kept, or each deleted entry must be reported.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { StreamId } from './stream-id.ts';
 import { StreamIdList } from './stream-id-list.ts';
 import { DELETED } from './stream-node.ts';
@@ -109,7 +109,7 @@ export class SelectiveTrim {
       this.nodes.push(node);
       this.marks.push(1);
     }
-    arena.u8[node >>> SEGMENT_SHIFT][flagsAt] |= DELETED;
+    arena.u8[segmentOf(node)][flagsAt] |= DELETED;
   }
 
   private lastHole(): StreamId {

@@ -16,7 +16,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -88,8 +88,8 @@ export class Streams implements ValueKind {
   /** Creates an empty stream; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const words = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     for (let i = 0; i < ROOT_BYTES / 4; i++) words[at + i] = 0;
     words[at + STREAM_NODES] = this.tree.create();
     return root;
@@ -98,26 +98,26 @@ export class Streams implements ValueKind {
   // ---- the root's words
 
   private word(root: number, word: number): number {
-    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + word];
   }
 
   length(root: number): number {
-    return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64];
+    return this.arena.f64[segmentOf(root)][doubleIndex(root) + STREAM_LENGTH_F64];
   }
 
   private setLength(root: number, length: number): void {
-    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64] = length;
+    this.arena.f64[segmentOf(root)][doubleIndex(root) + STREAM_LENGTH_F64] = length;
   }
 
   /** Loads one of STREAM_LAST_ID, STREAM_FIRST_ID, STREAM_MAX_DELETED_ID. */
   loadId(root: number, which: number, id: StreamId): void {
-    id.load(this.arena.i32[root >>> SEGMENT_SHIFT], ((root & OFFSET_MASK) << 2) + which);
+    id.load(this.arena.i32[segmentOf(root)], wordIndex(root) + which);
   }
 
   /** Sets one of the ids that `loadId` loads. */
   setId(root: number, which: number, id: StreamId): void {
     this.arena.willChange(root);
-    id.store(this.arena.i32[root >>> SEGMENT_SHIFT], ((root & OFFSET_MASK) << 2) + which);
+    id.store(this.arena.i32[segmentOf(root)], wordIndex(root) + which);
   }
 
   /** Returns the number of entries ever added. */
@@ -128,8 +128,8 @@ export class Streams implements ValueKind {
 
   setEntriesAdded(root: number, added: bigint): void {
     this.arena.willChange(root);
-    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
-    const at = ((root & OFFSET_MASK) << 2) + STREAM_ENTRIES_ADDED;
+    const words = this.arena.i32[segmentOf(root)];
+    const at = wordIndex(root) + STREAM_ENTRIES_ADDED;
     words[at] = Number(added & 0xffffffffn);
     words[at + 1] = Number(added >> 32n);
   }
@@ -148,8 +148,8 @@ export class Streams implements ValueKind {
     const groups = this.groupsOf(root);
     if (groups !== 0) return groups;
     this.arena.willChange(root);
-    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
-    return (words[((root & OFFSET_MASK) << 2) + STREAM_GROUPS] = this.groups.groupTable.create());
+    const words = this.arena.i32[segmentOf(root)];
+    return (words[wordIndex(root) + STREAM_GROUPS] = this.groups.groupTable.create());
   }
 
   /**
@@ -164,7 +164,7 @@ export class Streams implements ValueKind {
   setProducers(root: number, producers: number): number {
     const old = this.producersOf(root);
     this.arena.willChange(root);
-    this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + STREAM_PRODUCERS] = producers;
+    this.arena.i32[segmentOf(root)][wordIndex(root) + STREAM_PRODUCERS] = producers;
     return old;
   }
 
@@ -185,8 +185,8 @@ export class Streams implements ValueKind {
    */
   add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
-    const words = arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const words = arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     const nodesRoot = words[at + STREAM_NODES];
     const limit = limits.streamNodeMaxBytes;
     const maxBytes = limit === 0 || limit > MAX_NODE_BYTES ? MAX_NODE_BYTES : limit;
@@ -211,7 +211,7 @@ export class Streams implements ValueKind {
     if ((words[at + STREAM_ENTRIES_ADDED] = words[at + STREAM_ENTRIES_ADDED] + 1) === 0) {
       words[at + STREAM_ENTRIES_ADDED + 1]++;
     }
-    const f64 = arena.f64[root >>> SEGMENT_SHIFT];
+    const f64 = arena.f64[segmentOf(root)];
     const length = ++f64[(at >> 1) + STREAM_LENGTH_F64];
     if (length === 1) id.store(words, at + STREAM_FIRST_ID);
   }
@@ -314,7 +314,7 @@ export class Streams implements ValueKind {
       this.dropNode(root, node);
     } else {
       arena.willChange(node);
-      arena.u8[node >>> SEGMENT_SHIFT][cursor.flagsAt] |= DELETED;
+      arena.u8[segmentOf(node)][cursor.flagsAt] |= DELETED;
       nodes.changeCounts(node, -1, 1);
     }
     arena.willChange(root);
@@ -420,7 +420,7 @@ export class Streams implements ValueKind {
   private trimNode(node: number, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
     const reader = nodes.reader;
-    const u8 = arena.u8[node >>> SEGMENT_SHIFT];
+    const u8 = arena.u8[segmentOf(node)];
     let marked = 0;
     arena.willChange(node);
     nodes.openEntries(node);
@@ -502,8 +502,8 @@ export class Streams implements ValueKind {
     if (encoding === DETACHED_GROUP) return this.groups.releaseStep(root, budget);
     if (encoding === DETACHED_PRODUCERS) return this.producers.releaseStep(root, budget);
     const { arena, tree } = this;
-    const words = arena.i32[root >>> SEGMENT_SHIFT];
-    const at = (root & OFFSET_MASK) << 2;
+    const words = arena.i32[segmentOf(root)];
+    const at = wordIndex(root);
     if (words[at + STREAM_GROUPS] !== 0) {
       if (this.groups.releaseAllStep(words[at + STREAM_GROUPS], budget)) return true;
       arena.willChange(root);

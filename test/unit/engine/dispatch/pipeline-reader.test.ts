@@ -1,7 +1,7 @@
 /** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { Args as OwnArgs } from '../../../../src/resp/args.ts';
@@ -180,7 +180,7 @@ test('prefetching is safe even if other threads have overwritten the memory', ()
       fc.array(fc.integer(), { minLength: 64 }),
       (hashes, noise) => {
         // The pool allocates pages from the end of a segment.
-        const words = arena.i32[ks.root(0) >>> SEGMENT_SHIFT].subarray(-(1 << 17));
+        const words = arena.i32[segmentOf(ks.root(0))].subarray(-(1 << 17));
         const kept = words.slice();
         const roots = ks.roots.slice();
         // This corrupts the table: its root, directory, buckets and entries.

@@ -1,6 +1,6 @@
 /** The steps of both threads in arena-attach.test.ts: find what the other wrote last, remove it, write new keys. */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -40,7 +40,7 @@ export function takeTurns(player: Player): void {
         if (entry === 0) throw new Error(`${key} of the other thread is not there`);
         if (now % 4 === 0) continue;
         table.remove(player.root, hash, entry);
-        heap.remove(player.heapRoot, arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD]);
+        heap.remove(player.heapRoot, arena.i32[segmentOf(entry)][wordIndex(entry) + BACK_WORD]);
         arena.release(entry);
       }
     }

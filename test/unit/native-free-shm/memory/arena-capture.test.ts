@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import type { CaptureSink } from '../../../../native-free-shm/snapshots/capture.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
@@ -43,8 +43,7 @@ class Undo implements CaptureSink {
   }
 
   rollBack(arena: Arena): void {
-    for (const [handle, bytes] of this.old)
-      bytes.copy(arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
+    for (const [handle, bytes] of this.old) bytes.copy(arena.buf[segmentOf(handle)], byteIndex(handle));
     for (const { buf, at, bytes } of this.parts.reverse()) bytes.copy(buf, at);
     for (const handle of this.fresh) arena.releaseHeld(handle);
   }
@@ -58,8 +57,8 @@ class Undo implements CaptureSink {
 function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
   const blocks = new Map<number, string>();
   checkMemory(memory, (handle) => {
-    const start = (handle & OFFSET_MASK) << 4;
-    blocks.set(handle, arena.buf[handle >>> SEGMENT_SHIFT].toString('latin1', start, start + arena.blockBytes(handle)));
+    const start = byteIndex(handle);
+    blocks.set(handle, arena.buf[segmentOf(handle)].toString('latin1', start, start + arena.blockBytes(handle)));
   });
   return blocks;
 }
@@ -132,7 +131,7 @@ class Store {
   }
 
   private positionOf(entry: number): number {
-    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD];
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + BACK_WORD];
   }
 }
 

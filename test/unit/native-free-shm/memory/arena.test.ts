@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { MAX_POOL_BYTES } from '../../../../native-free-shm/memory/pool-segments.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
@@ -17,14 +17,14 @@ interface Block {
 
 /** Writes a pattern over the whole block and remembers it. */
 function fill(arena: Arena, handle: number, bytes: number, value: number): Block {
-  const start = (handle & OFFSET_MASK) << 4;
-  arena.buf[handle >>> SEGMENT_SHIFT].fill(value, start, start + bytes);
+  const start = byteIndex(handle);
+  arena.buf[segmentOf(handle)].fill(value, start, start + bytes);
   return { handle, bytes, fill: value };
 }
 
 function expectUntouched(arena: Arena, block: Block): void {
-  const start = (block.handle & OFFSET_MASK) << 4;
-  const bytes = arena.buf[block.handle >>> SEGMENT_SHIFT].subarray(start, start + block.bytes);
+  const start = byteIndex(block.handle);
+  const bytes = arena.buf[segmentOf(block.handle)].subarray(start, start + block.bytes);
   expect(bytes.every((byte) => byte === block.fill)).toBe(true);
 }
 
@@ -99,7 +99,7 @@ describe('arena', () => {
     const arena = new Arena(memory);
     // Only five blocks fit in 3 GiB, because half of the first GiB consists of segments shorter than 512 MiB.
     const handles = [1, 2, 3, 4, 5].map(() => arena.allocate(512 * MIB));
-    expect(new Set(handles.map((handle) => handle >>> SEGMENT_SHIFT))).toEqual(new Set([1, 2, 3]));
+    expect(new Set(handles.map((handle) => segmentOf(handle)))).toEqual(new Set([1, 2, 3]));
     expect(() => arena.allocate(512 * MIB)).toThrow(ArenaFullError);
     expect(() => arena.allocate(2 * GIB)).toThrow(ArenaFullError);
     for (const handle of handles) arena.release(handle);
@@ -126,7 +126,7 @@ describe('arena', () => {
     expect(handles.filter((handle) => handle < 0).length).toBe(32);
     const small: number[] = [];
     for (let i = 0; i < 200; i++) small.push(arena.allocate(16000));
-    for (const handle of small) arena.u8[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 4] = 1;
+    for (const handle of small) arena.u8[segmentOf(handle)][byteIndex(handle)] = 1;
     expect(small.some((handle) => handle < 0)).toBe(true);
     expect(checkMemory(memory).liveBlocks).toBe(263);
     for (const handle of [...handles, ...small]) arena.release(handle);
@@ -159,10 +159,10 @@ describe('arena', () => {
     const kept = arena.allocate(32);
     const handle = arena.allocate(32);
     arena.release(handle);
-    const words = arena.i32[handle >>> SEGMENT_SHIFT];
-    const mark = words[((handle & OFFSET_MASK) << 2) + 1];
+    const words = arena.i32[segmentOf(handle)];
+    const mark = words[wordIndex(handle) + 1];
     expect(arena.allocate(32)).toBe(handle);
-    words[((handle & OFFSET_MASK) << 2) + 1] = mark;
+    words[wordIndex(handle) + 1] = mark;
     arena.release(handle);
     arena.release(kept);
     expect(checkMemory(memory).liveBlocks).toBe(0);
@@ -200,7 +200,7 @@ describe('arena', () => {
     const before = arena.mutations;
     const zeroed = arena.allocateZeroed(5000);
     expect(zeroed).toBe(first);
-    const start = (zeroed & OFFSET_MASK) << 4;
+    const start = byteIndex(zeroed);
     expect(arena.u8[1].subarray(start, start + 5000).every((byte) => byte === 0)).toBe(true);
     arena.willChange(zeroed);
     arena.release(zeroed);

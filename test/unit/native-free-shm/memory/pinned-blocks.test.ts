@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 
 const ARENA_BYTES = 8 << 20;
@@ -20,8 +20,8 @@ interface Block {
 }
 
 function bytesOf(arena: Arena, { handle, bytes }: Block): Buffer {
-  const start = (handle & OFFSET_MASK) << 4;
-  return arena.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
+  const start = byteIndex(handle);
+  return arena.buf[segmentOf(handle)].subarray(start, start + bytes);
 }
 
 type Step = { what: 'allocate' | 'private' | 'pin' | 'unpin' | 'release' | 'adopt' | 'free'; pick: number };

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { createPoolMemory, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import {
@@ -55,8 +55,8 @@ it.each(['u8', 'i32', 'f64', 'buf', 'view'] as const)('the `%s` views see segmen
   const [early, other] = [new Arena(structuredClone(memory)), new Arena(memory)];
   for (const bytes of [16 * MIB, 64 * MIB, 16 * MIB]) {
     const handle = other.allocate(bytes);
-    const { buffer, byteOffset, byteLength } = early[kind][handle >>> SEGMENT_SHIFT];
-    new Uint8Array(buffer, byteOffset, byteLength)[((handle & OFFSET_MASK) << 4) + bytes - 1] = 7;
+    const { buffer, byteOffset, byteLength } = early[kind][segmentOf(handle)];
+    new Uint8Array(buffer, byteOffset, byteLength)[byteIndex(handle) + bytes - 1] = 7;
     expect(other.bytesOf(handle, bytes).at(-1)).toBe(7);
   }
   expect(early[kind][4]).toBeUndefined();

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import {
   CopyOnWriteStore,
@@ -34,12 +34,12 @@ class NumberTable {
     this.model.set(key, value);
     if (entry !== 0) {
       this.arena.willChange(entry);
-      this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 5] = value;
+      this.arena.i32[segmentOf(entry)][wordIndex(entry) + 5] = value;
       return;
     }
     entry = this.arena.allocate(ENTRY_BYTES);
-    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
-    const w = (entry & OFFSET_MASK) << 2;
+    const i32 = this.arena.i32[segmentOf(entry)];
+    const w = wordIndex(entry);
     const hash = Math.imul(key, 0x9e3779b1);
     i32.set([hash, 4, 0, 0, key, value], w);
     this.table.insert(this.root, hash, entry);

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 
@@ -14,8 +14,8 @@ const SIZES = [16, 48, 200, 3000, 9000, 100_000];
 function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
   const blocks = new Map<number, string>();
   checkMemory(memory, (handle) => {
-    const start = (handle & OFFSET_MASK) << 4;
-    blocks.set(handle, arena.buf[handle >>> SEGMENT_SHIFT].toString('latin1', start, start + arena.blockBytes(handle)));
+    const start = byteIndex(handle);
+    blocks.set(handle, arena.buf[segmentOf(handle)].toString('latin1', start, start + arena.blockBytes(handle)));
   });
   return blocks;
 }
@@ -33,8 +33,8 @@ class Blocks {
   }
 
   private fill(handle: number, content: number): void {
-    const start = (handle & OFFSET_MASK) << 4;
-    this.arena.buf[handle >>> SEGMENT_SHIFT].fill(content, start, start + this.arena.blockBytes(handle));
+    const start = byteIndex(handle);
+    this.arena.buf[segmentOf(handle)].fill(content, start, start + this.arena.blockBytes(handle));
   }
 
   /** Changes some bytes of a block, possibly across line boundaries. */
@@ -43,8 +43,8 @@ class Blocks {
     const offset = (where * 7919) % bytes;
     const length = Math.min(1 + (content % 150), bytes - offset);
     this.arena.willChangePart(handle, offset, length);
-    const start = ((handle & OFFSET_MASK) << 4) + offset;
-    this.arena.buf[handle >>> SEGMENT_SHIFT].fill(content, start, start + length);
+    const start = byteIndex(handle) + offset;
+    this.arena.buf[segmentOf(handle)].fill(content, start, start + length);
   }
 
   run([what, where, content]: readonly number[]): void {

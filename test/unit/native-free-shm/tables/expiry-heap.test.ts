@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
@@ -10,7 +10,7 @@ const MIB = 2 ** 20;
 const KEY = Buffer.from('key');
 
 function positionOf(arena: Arena, entry: number): number {
-  return arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD];
+  return arena.i32[segmentOf(entry)][wordIndex(entry) + BACK_WORD];
 }
 
 describe('expiry heap', () => {

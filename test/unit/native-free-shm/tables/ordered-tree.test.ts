@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { OrderedTree, type TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { seeded } from '../entry-fixture.ts';
@@ -248,8 +248,8 @@ describe('ordered tree', () => {
     };
     f.arena.beginCapture();
     const image = (handle: number): Buffer => {
-      const start = (handle & OFFSET_MASK) << 4;
-      return Buffer.from(f.arena.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + f.arena.blockBytes(handle)));
+      const start = byteIndex(handle);
+      return Buffer.from(f.arena.buf[segmentOf(handle)].subarray(start, start + f.arena.blockBytes(handle)));
     };
     const live: [number, number][] = [];
     for (let step = 0; step < 3000; step++) {

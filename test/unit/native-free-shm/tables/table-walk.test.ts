@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
@@ -24,12 +24,12 @@ test('a walk returns every entry of a table of any size once', () => {
       expect(met.every((entry) => entries.has(entry))).toBe(true);
     }
     const entry = arena.allocate(16);
-    const at = (entry & OFFSET_MASK) << 2;
+    const at = wordIndex(entry);
     seed = Math.imul(seed, 1664525) + 1013904223;
     // some hashes share their low bits, so that buckets overflow
     const hash = size % 5 === 0 ? seed & ~0xfff : seed;
-    arena.i32[entry >>> SEGMENT_SHIFT][at] = hash;
-    arena.i32[entry >>> SEGMENT_SHIFT][at + 1] = 0;
+    arena.i32[segmentOf(entry)][at] = hash;
+    arena.i32[segmentOf(entry)][at + 1] = 0;
     table.insert(root, hash, entry);
     entries.add(entry);
   }

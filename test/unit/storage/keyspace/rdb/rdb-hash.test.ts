@@ -3,7 +3,7 @@
  * memory.
  */
 import { describe, expect, it } from 'vitest';
-import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { readRdbHash } from '../../../../../src/storage/keyspace/rdb/rdb-hash-reader.ts';
 import { RDB_TYPE } from '../../../../../src/storage/keyspace/rdb/rdb-types.ts';
 import { DamagedRdbError, RdbReader } from '../../../../../src/storage/types/encodings/rdb-reader.ts';
@@ -41,7 +41,7 @@ function listpack(server: InProcess, ...elements: string[]): Buffer {
   let h = list.create();
   for (const text of elements) h = list.append(h, Buffer.from(text), 0, text.length);
   const start = list.base(h);
-  const bytes = Buffer.from(arena.buf[h >>> SEGMENT_SHIFT].subarray(start, start + list.bytes(h)));
+  const bytes = Buffer.from(arena.buf[segmentOf(h)].subarray(start, start + list.bytes(h)));
   arena.release(h);
   return bytes;
 }

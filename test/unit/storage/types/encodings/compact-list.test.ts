@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf, wordIndex } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { isValidCompactList } from '../../../../../src/storage/types/encodings/compact-element.ts';
 import { CompactList } from '../../../../../src/storage/types/encodings/compact-list.ts';
@@ -156,7 +156,7 @@ describe('a compact list', () => {
     const list = new CompactList(new Arena(createArenaMemory(1 << 20)));
     let h = list.create();
     for (const text of ['a', '1', '4095', '-70000']) h = list.append(h, Buffer.from(text), 0, text.length);
-    const bytes = list.arena.buf[h >>> SEGMENT_SHIFT].subarray(list.base(h), list.base(h) + list.bytes(h));
+    const bytes = list.arena.buf[segmentOf(h)].subarray(list.base(h), list.base(h) + list.bytes(h));
     // header, 'a' as 6-bit string, 1 in 7 bits, 4095 in 13 bits, -70000 in 24 bits
     expect(bytes.toString('hex')).toBe(['14000000', '0400', '816102', '0101', 'cfff02', 'f290eefe04', 'ff'].join(''));
   });
@@ -166,7 +166,7 @@ describe('a compact list', () => {
     let h = list.create();
     for (const text of ['abc', '12', 'x'.repeat(200), '123456789012'])
       h = list.append(h, Buffer.from(text), 0, text.length);
-    const bytes = Buffer.from(list.arena.buf[h >>> SEGMENT_SHIFT].subarray(list.base(h), list.base(h) + list.bytes(h)));
+    const bytes = Buffer.from(list.arena.buf[segmentOf(h)].subarray(list.base(h), list.base(h) + list.bytes(h)));
     expect(isValidCompactList(bytes, 0, bytes.length)).toBe(true);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
@@ -229,7 +229,7 @@ describe('a node of a list', () => {
     const text = Buffer.from('element');
     for (const atFront of [true, false]) {
       let h = list.create();
-      const words = (node: number): Int32Array => arena.i32[node >>> SEGMENT_SHIFT].subarray((node & OFFSET_MASK) << 2);
+      const words = (node: number): Int32Array => arena.i32[segmentOf(node)].subarray(wordIndex(node));
       words(h)[LIST_NODE.prev] = 17;
       words(h)[LIST_NODE.next] = 18;
       for (let i = 0; i < 100; i++) h = atFront ? list.prepend(h, text, 0, 7) : list.append(h, text, 0, 7);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
+import { byteIndex, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { IntSet, isValidIntSet } from '../../../../../src/storage/types/encodings/int-set.ts';
 
@@ -65,8 +65,8 @@ describe('a set of integers', () => {
         probe(set, text);
         if (!set.find(h)) h = set.add(h);
       }
-      const start = (h & OFFSET_MASK) << 4;
-      return arena.buf[h >>> SEGMENT_SHIFT].toString('hex', start, start + set.bytes(h));
+      const start = byteIndex(h);
+      return arena.buf[segmentOf(h)].toString('hex', start, start + set.bytes(h));
     };
     expect(bytesOf('3', '1', '2', '2')).toBe('0200000003000000010002000300');
     expect(bytesOf('1', '-70000')).toBe('040000000200000090eefeff01000000');

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
+import { segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { Args } from '../../../../../src/resp/args.ts';
@@ -229,7 +229,7 @@ describe('streams', () => {
     for (let rank = 0; tree.seekRank(streams.nodesOf(pair.root), rank); rank++) {
       const node = tree.entry();
       const start = nodes.base(node);
-      const bytes = Buffer.from(arena.buf[node >>> SEGMENT_SHIFT].subarray(start, start + nodes.bytes(node)));
+      const bytes = Buffer.from(arena.buf[segmentOf(node)].subarray(start, start + nodes.bytes(node)));
       nodes.firstId(node, id);
       const entries = new NodeEntries();
       // Corrupt the field count, and then the flags of the first entry.
